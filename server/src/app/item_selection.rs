@@ -1,7 +1,7 @@
 //! Finds the items of a queue that match a filter, for the list of items and for the plans of jobs.
 
 use std::fmt::Display;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use tokio::runtime::Handle;
@@ -16,6 +16,13 @@ use zooscope_protocol::{Refusal, ZnodePath};
 
 use super::{VisibleCluster, in_background};
 use crate::access::visibility::{VisibleRevision, VisibleRevisions};
+
+/// More threads would take the processors from the mirror, and gain little.
+static SCAN_THREADS: LazyLock<usize> = LazyLock::new(|| {
+    std::thread::available_parallelism()
+        .map_or(1, usize::from)
+        .min(4)
+});
 
 const MAX_PARAMETER_CHARS: usize = 1024;
 /// How long a plan reads long data. It must be answered before the timeout of its route.
@@ -97,6 +104,7 @@ pub(super) async fn scan_items<T: Send + 'static>(
             filter: &item_filter,
             now: visible.now(),
             read_data: &read_data,
+            threads: *SCAN_THREADS,
         };
         query(&revision, scan)?.ok_or_else(|| visible.missing_queue(&filter.queue).into())
     })

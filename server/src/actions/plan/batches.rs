@@ -9,62 +9,87 @@ use super::job::JobItem;
 /// The size limit of a batch. It is the 512 KiB that servers before 3.6 accept, minus room for ACLs
 /// and the commit marker.
 const MAX_BATCH_BYTES: usize = 480 * 1024;
-/// A slow job sends one transaction a second, so it needs larger batches to reach its rate.
-const MAX_SLOW_BATCH_ITEMS: usize = 500;
+/// A commit marker describes at most 1,000 deletions, and a replay has two for each item.
+const MAX_BATCH_ITEMS: usize = 500;
+/// A job gets larger batches than [`Batch::MAX_ACTIONS`] only if it still has this many.
+const MIN_BATCHES: usize = 40;
 
-/// Returns the most items in one batch. Batches are small, because a consumer that takes one item
-/// delays all other items of its batch.
-pub(in crate::actions) fn max_batch_items(pace: Pace) -> usize {
-    match pace.per_second {
-        Some(rate) => (f64::from(rate).ceil() as usize).min(MAX_SLOW_BATCH_ITEMS),
-        None if pace.is_slow() => MAX_SLOW_BATCH_ITEMS,
-        None => Batch::MAX_ACTIONS,
+/// How much goes into one transaction of a job.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::actions) struct BatchLimits {
+    pub(in crate::actions) items: usize,
+    bytes: usize,
+    /// The bytes of the user's name and reason, which are in the origin of each dead letter.
+    pub(in crate::actions) note_bytes: usize,
+}
+
+impl BatchLimits {
+    /// Batches of a small job are small, because a consumer that takes one item delays all other
+    /// items of its batch. A slow job sends one transaction a second, so its rate decides.
+    pub(in crate::actions) fn new(count: usize, pace: Pace, jute_maxbuffer: Option<u32>) -> Self {
+        let items = match pace.per_second {
+            Some(rate) => f64::from(rate).ceil() as usize,
+            None if pace.is_slow() => MAX_BATCH_ITEMS,
+            None => (count / MIN_BATCHES).max(Batch::MAX_ACTIONS),
+        };
+        let half_request = jute_maxbuffer.map_or(usize::MAX, |bytes| bytes as usize / 2);
+
+        Self {
+            items: items.min(MAX_BATCH_ITEMS),
+            bytes: half_request.min(MAX_BATCH_BYTES),
+            note_bytes: 0,
+        }
+    }
+
+    /// Returns how many of these items go into the next transaction, which is at least one.
+    pub(in crate::actions) fn next_batch<'a>(
+        self,
+        items: impl Iterator<Item = &'a JobItem>,
+    ) -> usize {
+        let mut total = 0;
+        let mut directory = None;
+
+        let fitting = items.take(self.items).take_while(|item| {
+            total += item.bytes + self.note_bytes;
+            // A batch stays in one directory, so that the permit for its items covers the whole
+            // transaction.
+            let parent = item.action.path().and_then(ZnodePath::parent);
+            let is_same_directory = *directory.get_or_insert_with(|| parent.clone()) == parent;
+            total <= self.bytes && is_same_directory
+        });
+        fitting.count().max(1)
+    }
+
+    /// Returns the number of transactions that the job needs if no item changes meanwhile.
+    pub(super) fn batch_count(self, mut items: &[JobItem]) -> u32 {
+        let mut count = 0;
+        while !items.is_empty() {
+            items = &items[self.next_batch(items.iter())..];
+            count += 1;
+        }
+        count
     }
 }
 
 /// Estimates the bytes that an action adds to a transaction.
 pub(super) fn estimated_bytes(revision: &Revision, action: &Action) -> usize {
     const ACL_BYTES: usize = 256;
-    const ORIGIN_BYTES: usize = 4_096;
+    /// The origin of a dead letter has three paths besides these bytes.
+    const ORIGIN_BYTES: usize = 256;
 
     let Some(path) = action.path() else { return 0 };
     let data = revision
         .tree
         .get(path)
         .map_or(0, |znode| znode.stat().data_length);
-    let extra = match action {
-        Action::DeadLetter(_) => ORIGIN_BYTES,
-        _ => ACL_BYTES,
+    let path_bytes = path.as_str().len();
+    let origin = match action {
+        Action::DeadLetter(_) => ORIGIN_BYTES + 3 * path_bytes,
+        _ => 0,
     };
 
     // The path appears in several writes.
-    usize::try_from(data).unwrap_or(0) + 6 * path.as_str().len() + extra
-}
-
-/// Returns how many of these items go into the next transaction, which is at least one.
-pub(in crate::actions) fn next_batch<'a>(items: impl Iterator<Item = &'a JobItem>) -> usize {
-    let mut total = 0;
-    let mut directory = None;
-
-    let fitting = items.take_while(|item| {
-        total += item.bytes;
-        // A batch stays in one directory, so that the permit for its items covers the whole
-        // transaction.
-        let parent = item.action.path().and_then(ZnodePath::parent);
-        let is_same_directory = *directory.get_or_insert_with(|| parent.clone()) == parent;
-        total <= MAX_BATCH_BYTES && is_same_directory
-    });
-    fitting.count().max(1)
-}
-
-/// Returns the number of transactions that the job needs if no item changes meanwhile.
-pub(super) fn batch_count(mut items: &[JobItem], pace: Pace) -> u32 {
-    let mut count = 0;
-    while !items.is_empty() {
-        items = &items[next_batch(items.iter().take(max_batch_items(pace)))..];
-        count += 1;
-    }
-    count
+    usize::try_from(data).unwrap_or(0) + 6 * path_bytes + ACL_BYTES + origin
 }
 
 #[cfg(test)]
@@ -93,7 +118,7 @@ pub(super) mod tests {
                 .iter()
                 .map(|(path, bytes)| item(path, 1, *bytes))
                 .collect();
-            next_batch(items.iter())
+            BatchLimits::new(0, Pace::default(), None).next_batch(items.iter())
         };
 
         assert_eq!(size(&[("/q/a", 200 * 1024); 3]), 2);
@@ -125,7 +150,26 @@ pub(super) mod tests {
                 per_second,
                 ..Pace::default()
             };
-            assert_eq!(batch_count(&items, pace), batches, "{rate:?}");
+            let limits = BatchLimits::new(items.len(), pace, None);
+            assert_eq!(limits.batch_count(&items), batches, "{rate:?}");
         }
+    }
+
+    #[test]
+    fn large_job_has_large_batches_within_the_request_limit() {
+        let items = vec![item("/q/a", 1, 500); 1_000];
+        let size = |count, jute_maxbuffer, note_bytes| {
+            let limits = BatchLimits::new(count, Pace::default(), jute_maxbuffer);
+            BatchLimits {
+                note_bytes,
+                ..limits
+            }
+            .next_batch(items.iter())
+        };
+
+        assert_eq!(size(200_000, None, 0), 500);
+        assert_eq!(size(10_000, None, 0), 250);
+        assert_eq!(size(200_000, Some(100_000), 0), 100);
+        assert_eq!(size(200_000, None, 1_548), 240);
     }
 }

@@ -20,7 +20,7 @@ use zooscope_protocol::fact::Statement;
 use zooscope_protocol::tree::item_counts::UndecidedItems;
 use zooscope_protocol::{Action, Item, Plan, Refusal, Step, Target, TeamNote, ZnodePath};
 
-use super::batches::{batch_count, estimated_bytes};
+use super::batches::{BatchLimits, estimated_bytes};
 use super::defaults::resolve_defaults;
 use super::effects::marker_directory_effect;
 use super::job::{JobItem, JobWork, MAX_SELECTED_LISTED, PlannedJob};
@@ -238,7 +238,12 @@ fn new_job(
     permissions: BTreeSet<Permission>,
 ) -> PlannedJob {
     let items = draft.items;
-    let batches = batch_count(&items, item_plan.pace);
+    let limits = BatchLimits::new(
+        items.len(),
+        item_plan.pace,
+        caller.cluster.config.jute_maxbuffer,
+    );
+    let batches = limits.batch_count(&items);
     draft.effects.push(Effect::InBatches {
         transactions: batches,
         unit: JobUnit::Items,

@@ -11,13 +11,13 @@ use zooscope_cluster::zookeeper::{Error, SessionHandle};
 use zooscope_model::{Revision, plan_batch};
 use zooscope_protocol::action::audit::AuditDetail;
 use zooscope_protocol::action::job::{JobAction, JobOutcome, StopReason};
-use zooscope_protocol::{Plan, Refusal, Step, ZnodePath};
+use zooscope_protocol::{Plan, Refusal, RefusalCode, Step, ZnodePath};
 
 use super::executor::Execution;
 use super::job::{BatchState, RunningJob, refused_outcome};
 use super::pacing::Pacing;
 use super::transaction::{Commit, Failure, pipelined, verify_identity};
-use crate::actions::plan::batches::{max_batch_items, next_batch};
+use crate::actions::plan::batches::BatchLimits;
 use crate::actions::plan::job::JobItem;
 use crate::actions::plan::permissions::check_plan;
 use crate::actions::plan::revision::fresh_revision;
@@ -33,7 +33,7 @@ struct ItemRunner<'a> {
     left: VecDeque<&'a JobItem>,
     saving: Saving,
     pacing: Pacing,
-    max_batch_items: usize,
+    limits: BatchLimits,
     state: BatchState,
 }
 
@@ -43,14 +43,16 @@ pub(super) async fn run_items(
     saving: Saving,
 ) -> Result<(), StopReason> {
     let pace = job.planned.plan.work.pace();
-    let max_batch_items = max_batch_items(pace);
+    let mut limits = BatchLimits::new(items.len(), pace, job.caller.cluster.config.jute_maxbuffer);
+    limits.note_bytes = job.note_bytes();
+
     let mut runner = ItemRunner {
         job,
         left: items.iter().collect(),
         saving,
         pacing: Pacing::new(pace),
-        max_batch_items,
-        state: BatchState::new(max_batch_items),
+        limits,
+        state: BatchState::new(limits.items),
     };
 
     while !runner.left.is_empty() {
@@ -65,7 +67,7 @@ impl<'a> ItemRunner<'a> {
     async fn run_batch(&mut self) -> Result<(), StopReason> {
         let next = self.left.iter().copied().take(self.state.batch_limit);
         let room = self.pacing.wait_for_turn(self.job, next.clone()).await?;
-        let count = next_batch(next.take(room));
+        let count = self.limits.next_batch(next.take(room));
         let mut batch: Vec<&JobItem> = self.left.drain(..count).collect();
 
         let mut revision = fresh_revision(&self.job.caller, &batch[0].action).await;
@@ -135,10 +137,18 @@ impl<'a> ItemRunner<'a> {
         match result {
             Ok(commit) => {
                 self.state.consecutive_failures = 0;
-                self.state.batch_limit = (self.state.batch_limit * 2).min(self.max_batch_items);
+                self.state.batch_limit = (self.state.batch_limit * 2).min(self.limits.items);
 
                 self.job.add_committed(paths_of(&batch), audit_id, &commit);
                 self.wait_for_mirror(&execution, &commit).await;
+                Ok(())
+            }
+            // The items' ACLs are larger than their estimate.
+            Err(Failure::Refused { refusal, .. })
+                if refusal.code == RefusalCode::DataTooLarge && batch.len() > 1 =>
+            {
+                self.limits.items = put_back(&mut self.left, batch, None);
+                self.state.batch_limit = self.limits.items;
                 Ok(())
             }
             Err(Failure::Refused { refusal, path }) => {
@@ -147,9 +157,7 @@ impl<'a> ItemRunner<'a> {
                 };
                 self.record_failure(batch.remove(index).action.path(), Some(audit_id), &refusal)?;
 
-                let lead = self
-                    .should_overtake(&refusal)
-                    .then_some(self.max_batch_items);
+                let lead = self.should_overtake(&refusal).then_some(self.limits.items);
                 self.state.batch_limit = put_back(&mut self.left, batch, lead);
                 self.wait_for_touches(&execution.plan).await;
                 Ok(())
@@ -160,7 +168,7 @@ impl<'a> ItemRunner<'a> {
 
     /// Whether a refusal has made the batches smaller.
     fn is_contended(&self) -> bool {
-        self.state.batch_limit < self.max_batch_items
+        self.state.batch_limit < self.limits.items
     }
 
     /// Repeated conflicts mean that the job competes with the consumers for the head of the queue,

@@ -88,6 +88,12 @@ impl RunningJob {
         Ok(())
     }
 
+    /// The size of the user's name and reason as JSON.
+    pub(super) fn note_bytes(&self) -> usize {
+        let note = (&self.caller.principal.name, &self.request.reason);
+        serde_json::to_vec(&note).map_or(0, |json| json.len())
+    }
+
     /// Shows whether the job waits for its queue to shrink.
     pub(super) fn set_waiting(&self, is_waiting: bool) {
         self.reservation.operation.results.set_waiting(is_waiting);

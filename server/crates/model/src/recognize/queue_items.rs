@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::ops::Bound::{Excluded, Unbounded};
+use std::ops::Range;
 
 use zooscope_protocol::tree::queue::MessageCount;
 use zooscope_protocol::{
@@ -76,7 +77,7 @@ impl<'a> QueueItems<'a> {
         self.visible_items(self.names(), start, limit)
     }
 
-    fn names(&self) -> Box<dyn Iterator<Item = &'a Name> + 'a> {
+    pub(crate) fn names(&self) -> Box<dyn Iterator<Item = &'a Name> + 'a> {
         if self.is_by_number() {
             self.members.in_creation_order()
         } else {
@@ -214,16 +215,33 @@ impl<'a> QueueItems<'a> {
         })
     }
 
-    /// Returns the name, the stat and the visible znode of each visible item, in queue order.
-    pub(crate) fn znodes(&self) -> impl Iterator<Item = (&'a str, Stat, &'a Znode)> + use<'a> {
+    /// Returns the name, the stat and the visible znode of each visible item in a range of
+    /// positions in the queue.
+    pub(crate) fn znodes(
+        &self,
+        range: Range<usize>,
+    ) -> impl Iterator<Item = (&'a str, Stat, &'a Znode)> + use<'a> {
         let (directory, visible_directory) = (self.directory, self.visible_directory);
-        self.names().filter_map(move |name| {
-            let visible = visible_directory.child(name)?;
+        let mut names = self.names().take(range.end).skip(range.start).peekable();
+
+        // Most queues are in the order of their names. A cursor then finds each znode without a
+        // lookup.
+        let first = names.peek().map_or("", |name| name);
+        let mut cursor = visible_directory.children_after(first).peekable();
+
+        names.filter_map(move |name| {
+            let name: &str = name;
+            while cursor.next_if(|(other, _)| *other < name).is_some() {}
+            let visible = match cursor.next_if(|(other, _)| *other == name) {
+                Some((_, znode)) => znode,
+                None => visible_directory.child(name)?,
+            };
+
             let znode = match std::ptr::eq(directory, visible_directory) {
                 true => visible,
                 false => directory.child(name)?,
             };
-            Some((&**name, znode.stat(), visible))
+            Some((name, znode.stat(), visible))
         })
     }
 

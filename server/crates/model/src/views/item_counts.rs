@@ -115,6 +115,14 @@ impl Tally {
         }
     }
 
+    pub(super) fn merge(&mut self, other: Self) {
+        for (value, count) in other.by_value {
+            *self.by_value.entry(value).or_default() += count;
+        }
+        self.counts.missing += other.counts.missing;
+        self.counts.undecided += other.counts.undecided;
+    }
+
     pub(super) fn finish(self, count_by: &CountBy) -> FieldCounts {
         let by_value = self.by_value.into_iter();
         let mut values = Vec::from_iter(by_value.map(|(value, count)| (Reverse(count), value)));

@@ -2,7 +2,8 @@
 //! built only for the items in the answer.
 
 use std::cell::OnceCell;
-use std::collections::VecDeque;
+use std::ops::Range;
+use std::{panic, thread};
 
 use either::Either;
 use zooscope_protocol::access::redact::{Reader, Redact};
@@ -24,9 +25,11 @@ use crate::tree::Znode;
 
 /// The number of items at the head of a queue whose fields are offered.
 const SAMPLE_ITEMS: usize = 200;
+/// Fewer items are not worth a thread.
+const MIN_THREAD_ITEMS: usize = 1_000;
 
 /// Reads the whole data of a znode, with its stat. Returns `None` to leave the znode unread.
-type ReadData<'a> = &'a dyn Fn(&ZnodePath) -> Option<(Vec<u8>, Stat)>;
+type ReadData<'a> = &'a (dyn Fn(&ZnodePath) -> Option<(Vec<u8>, Stat)> + Sync);
 
 /// The items of a queue that match a filter.
 #[derive(Clone, Copy)]
@@ -38,6 +41,8 @@ pub struct ItemScan<'a> {
     pub now: Timestamp,
     /// Called for an item whose mirrored beginning does not decide, and never for a masked one.
     pub read_data: ReadData<'a>,
+    /// The most threads that share the pass. The answer does not depend on it.
+    pub threads: usize,
 }
 
 /// A page of the matching items. The answer is `None` if there is no such queue. Without a filter
@@ -84,6 +89,15 @@ struct Rows<'a> {
     attempts: Option<&'a Attempts>,
 }
 
+/// The result of a pass over some rows.
+#[derive(Default)]
+struct Matches<'a> {
+    /// The names of the matching items, in queue order.
+    names: Vec<&'a str>,
+    undecided: UndecidedItems,
+    tally: Tally,
+}
+
 struct Row<'a> {
     rows: &'a Rows<'a>,
     name: &'a str,
@@ -105,30 +119,25 @@ impl Query for ItemPageQuery<'_> {
             ..
         } = *self;
         let rows = Rows::of(revision, reader, scan.queue)?;
-        let mut tally = Tally::default();
+
+        let is_plain = scan.filter.is_empty() && count_by.is_none();
 
         // One more item than the page has shows whether there is a next page.
-        let (mut items, total, undecided) = if scan.filter.is_empty() && count_by.is_none() {
+        let (mut items, total, matches) = if is_plain {
             let items = items_after(revision, scan.queue, after, limit + 1);
-            (
-                items.unwrap_or_default(),
-                rows.depth,
-                UndecidedItems::default(),
-            )
+            (items.unwrap_or_default(), rows.depth, Matches::default())
         } else {
             let first = items_after(revision, scan.queue, after, 1).and_then(|mut it| it.pop());
-            let first = first.map(|item| item.name);
-            let (mut names, mut total, mut has_begun) = (Vec::new(), 0, false);
+            let start = first.and_then(|first| rows.position(&first.name));
+            let start = start.unwrap_or(rows.len());
 
-            let counter = count_by.map(|count_by| (count_by, &mut tally));
-            let undecided = scan.run(&rows, counter, |row, is_match| {
-                has_begun = has_begun || first.as_deref() == Some(row.name);
-                total += u32::from(is_match);
-                if is_match && has_begun && names.len() <= limit {
-                    names.push(row.name);
-                }
-            });
-            (rows.describe(&names), total, undecided)
+            let mut matches = scan.run(&rows, 0..start, count_by);
+            let earlier = matches.names.len();
+            matches.append(scan.run(&rows, start..rows.len(), count_by));
+
+            let later = &matches.names[earlier..];
+            let items = rows.describe(&later[..later.len().min(limit + 1)]);
+            (items, saturating_u32(matches.names.len()), matches)
         };
 
         let has_more = items.len() > limit;
@@ -149,8 +158,12 @@ impl Query for ItemPageQuery<'_> {
         Some(ItemPage {
             page,
             depth: rows.depth,
-            undecided,
-            counts: count_by.map(|count_by| tally.finish(count_by)),
+            undecided: if is_plain {
+                matches.undecided
+            } else {
+                rows.with_unlisted(matches.undecided)
+            },
+            counts: count_by.map(|count_by| matches.tally.finish(count_by)),
             fields: match self.lists_fields {
                 true => rows.fields(),
                 false => Vec::new(),
@@ -164,35 +177,18 @@ impl Query for ItemSelectionQuery<'_> {
 
     fn answer(&self, revision: &Revision, reader: &dyn Reader) -> Self::Answer {
         let rows = Rows::of(revision, reader, self.scan.queue)?;
-        let mut selected = VecDeque::new();
-        let mut matching = 0;
+        let matches = self.scan.run(&rows, 0..rows.len(), None);
 
-        let undecided = self.scan.run(&rows, None, |row, is_match| {
-            if is_match && (self.newest.is_some() || selected.len() < self.max_targets) {
-                selected.push_back((row.name, row.stat.czxid, row.stat.version));
-            }
-            if self
-                .newest
-                .is_some_and(|newest| selected.len() > newest as usize)
-            {
-                selected.pop_front();
-            }
-            matching += u32::from(is_match);
-        });
+        let count = matches.names.len();
+        let older = self
+            .newest
+            .map_or(0, |newest| count.saturating_sub(newest as usize));
+        let selected = matches.names[older..].iter().take(self.max_targets);
 
-        let selected = selected.into_iter().take(self.max_targets);
-        let targets = selected.filter_map(|(name, czxid, version)| {
-            Some(Target {
-                path: rows.path(name)?,
-                czxid,
-                version,
-                session: None,
-            })
-        });
         Some(ItemSelection {
-            targets: targets.collect(),
-            matching: self.newest.unwrap_or(u32::MAX).min(matching),
-            undecided,
+            targets: selected.filter_map(|name| rows.target(name)).collect(),
+            matching: saturating_u32(count - older),
+            undecided: rows.with_unlisted(matches.undecided),
         })
     }
 }
@@ -202,30 +198,61 @@ impl Redact for ItemSelection {
     fn redact(&mut self, _: &dyn Reader) {}
 }
 
+impl Matches<'_> {
+    fn append(&mut self, later: Self) {
+        self.names.extend(later.names);
+        self.undecided += later.undecided;
+        self.tally.merge(later.tally);
+    }
+}
+
 impl ItemScan<'_> {
-    /// Tells `visit` for each item whether it matches, and counts the matches.
+    /// Checks a range of the rows. Each thread takes one part of it.
     fn run<'r>(
         &self,
         rows: &'r Rows<'r>,
-        mut counter: Option<(&CountBy, &mut Tally)>,
-        mut visit: impl FnMut(&Row<'r>, bool),
-    ) -> UndecidedItems {
-        let mut decoder = Decoder::default();
-        let mut undecided = UndecidedItems::default();
+        range: Range<usize>,
+        count_by: Option<&CountBy>,
+    ) -> Matches<'r> {
+        let step = range
+            .len()
+            .div_ceil(self.threads.max(1))
+            .max(MIN_THREAD_ITEMS);
+        let part = |start: usize| self.run_part(rows, start..range.end.min(start + step), count_by);
 
-        for row in rows.iter() {
-            let verdict = self.check(&row, &mut decoder, &mut counter);
-            visit(&row, verdict == Ok(true));
-            if let Err(doubt) = verdict {
-                doubt.count_in(&mut undecided);
+        thread::scope(|scope| {
+            let later = range.clone().step_by(step).skip(1);
+            let later = Vec::from_iter(later.map(|start| scope.spawn(move || part(start))));
+
+            let mut matches = part(range.start);
+            for thread in later {
+                matches.append(
+                    thread
+                        .join()
+                        .unwrap_or_else(|error| panic::resume_unwind(error)),
+                );
+            }
+            matches
+        })
+    }
+
+    fn run_part<'r>(
+        &self,
+        rows: &'r Rows<'r>,
+        range: Range<usize>,
+        count_by: Option<&CountBy>,
+    ) -> Matches<'r> {
+        let mut decoder = Decoder::default();
+        let mut matches = Matches::default();
+
+        for row in rows.iter(range) {
+            match self.check(&row, &mut decoder, count_by, &mut matches.tally) {
+                Ok(true) => matches.names.push(row.name),
+                Ok(false) => {}
+                Err(doubt) => doubt.count_in(&mut matches.undecided),
             }
         }
-
-        // Only the oldest pieces of a backlog are listed.
-        if !rows.pieces.is_empty() {
-            undecided.unreadable += rows.depth.saturating_sub(saturating_u32(rows.pieces.len()));
-        }
-        undecided
+        matches
     }
 
     /// Checks the cheap terms first, then the mirrored data, and reads the whole data only if the
@@ -234,14 +261,14 @@ impl ItemScan<'_> {
         &self,
         row: &Row<'_>,
         decoder: &mut Decoder,
-        counter: &mut Option<(&CountBy, &mut Tally)>,
+        count_by: Option<&CountBy>,
+        tally: &mut Tally,
     ) -> Result<bool, Doubt> {
         let properties = self.filter.check_properties(row, self.now);
         if properties == Ok(false) {
             return properties;
         }
 
-        let count_by = counter.as_ref().map(|(count_by, _)| *count_by);
         let mut conclude = |messages: &[Message<'_>], is_final: bool| {
             let text = self.filter.check_text(row, messages);
             let verdict = all([properties, text]);
@@ -252,7 +279,7 @@ impl ItemScan<'_> {
             if lacks_data && !is_final {
                 return None;
             }
-            if let (Some((_, tally)), Some(value)) = (counter.as_mut(), value) {
+            if let Some(value) = value {
                 tally.add(value);
             }
             Some(verdict)
@@ -299,10 +326,32 @@ impl<'a> Rows<'a> {
         })
     }
 
-    fn iter(&'a self) -> impl Iterator<Item = Row<'a>> {
+    /// Adds the pieces of a backlog that are not listed. Only the oldest ones are.
+    fn with_unlisted(&self, mut undecided: UndecidedItems) -> UndecidedItems {
+        if !self.pieces.is_empty() {
+            undecided.unreadable += self.depth.saturating_sub(saturating_u32(self.pieces.len()));
+        }
+        undecided
+    }
+
+    fn position(&self, name: &str) -> Option<usize> {
+        match &self.items {
+            Some(items) => items.names().position(|other| &**other == name),
+            None => self.pieces.iter().position(|piece| piece.name == name),
+        }
+    }
+
+    /// The number of positions, including those of hidden items.
+    fn len(&self) -> usize {
+        self.items
+            .as_ref()
+            .map_or(self.pieces.len(), QueueItems::len)
+    }
+
+    fn iter(&'a self, range: Range<usize>) -> impl Iterator<Item = Row<'a>> {
         let znodes = match &self.items {
-            Some(items) => Either::Left(items.znodes()),
-            None => Either::Right(self.pieces.iter().filter_map(move |piece| {
+            Some(items) => Either::Left(items.znodes(range)),
+            None => Either::Right(self.pieces[range].iter().filter_map(move |piece| {
                 let znode = self.revision.tree.get(&piece.path)?;
                 Some((piece.name.as_str(), znode.stat(), znode))
             })),
@@ -322,6 +371,17 @@ impl<'a> Rows<'a> {
         ZnodePath::parse(&format!("{directory}/{name}")).ok()
     }
 
+    fn target(&self, name: &str) -> Option<Target> {
+        let path = self.path(name)?;
+        let stat = self.revision.full().tree.get(&path)?.stat();
+        Some(Target {
+            path,
+            czxid: stat.czxid,
+            version: stat.version,
+            session: None,
+        })
+    }
+
     fn describe(&self, names: &[&str]) -> Vec<Item> {
         let items = queue_items(self.revision, self.queue, |items| {
             names.iter().filter_map(|name| items.item(name)).collect()
@@ -339,7 +399,7 @@ impl<'a> Rows<'a> {
     fn fields(&'a self) -> Vec<String> {
         let mut decoder = Decoder::default();
         let mut sample = FieldSample::default();
-        for row in self.iter().take(SAMPLE_ITEMS) {
+        for row in self.iter(0..self.len()).take(SAMPLE_ITEMS) {
             sample.add(&row, &row.messages(&mut decoder));
         }
         sample.finish()

@@ -46,6 +46,7 @@ impl Request<'_> {
                 filter: &filter,
                 now: revision.at,
                 read_data: &|_: &ZnodePath| self.whole.clone(),
+                threads: 3,
             },
             after: self.after,
             limit: self.limit.unwrap_or(100),
@@ -353,6 +354,7 @@ fn matches_are_paged_and_selected_in_order() {
                 filter: &filter,
                 now: revision.at,
                 read_data: &|_: &ZnodePath| None,
+                threads: 3,
             },
             newest,
             max_targets,
@@ -433,4 +435,28 @@ proptest! {
             }
         }
     }
+}
+
+#[test]
+fn threads_give_the_answer_of_one_pass() {
+    let data = |number: i32| match number % 7 {
+        0 => "{broken".to_owned(),
+        rest => format!(r#"{{"rest": {rest}}}"#),
+    };
+    let revision = kazoo_queue(&Vec::from_iter((0..3_500).map(data)));
+
+    let request = Request {
+        filter: "rest>4",
+        count_by: Some("rest"),
+        after: Some("entry-100-0000000099"),
+        limit: Some(10_000),
+        ..Request::default()
+    };
+    let page = request.page(&revision);
+
+    let expected = Vec::from_iter((100..3_500).filter(|number| number % 7 > 4));
+    assert_eq!(numbers(&page), expected);
+    assert_eq!((page.page.total, page.undecided.unreadable), (1_000, 500));
+    let counts = page.counts.unwrap().values;
+    assert_eq!(Vec::from_iter(counts.iter().map(|it| it.count)), [500, 500]);
 }

@@ -6,7 +6,7 @@ use crate::{LockKind, PathPattern, QueueKind, SessionId, Timestamp, ZnodePath, Z
 
 /// The audience of an answer: a user, or a receiver of alerts. The policy can *hide* a znode from a
 /// reader, who then must not learn that it exists, or *mask* it, which withholds only its data.
-pub trait Reader {
+pub trait Reader: Sync {
     /// Whether nothing is hidden or masked.
     fn is_unrestricted(&self) -> bool;
 

@@ -72,6 +72,11 @@ pub fn decode<'a>(data: &'a [u8], truncated: bool, budget: &mut usize) -> Decode
 /// of the value. Decompressed bytes are subtracted from `budget`, and the content is cut where the
 /// budget ends.
 pub fn remove_layer(data: &[u8], truncated: bool, budget: &mut usize) -> Option<Payload> {
+    // Most data is JSON, and no encoding begins like it.
+    if data.first() == Some(&b'{') {
+        return None;
+    }
+
     if let Some(deflated) = without_gzip_header(data) {
         // The size of the checksum and the length that follow the compressed data.
         const TRAILER_BYTES: usize = 8;

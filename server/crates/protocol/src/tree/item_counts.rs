@@ -1,5 +1,7 @@
 //! Counts of the items that a filter cannot judge, and of the matching items by a field.
 
+use std::ops::AddAssign;
+
 use serde::{Deserialize, Serialize};
 
 use crate::fact::counted;
@@ -44,6 +46,15 @@ pub struct ValueCount {
     /// The term of a filter that selects exactly these items, such as `tenant=acme`. `None` if the
     /// value is too long for a filter.
     pub term: Option<String>,
+}
+
+impl AddAssign for UndecidedItems {
+    fn add_assign(&mut self, other: Self) {
+        self.unread += other.unread;
+        self.unreadable += other.unreadable;
+        self.partly_matching += other.partly_matching;
+        self.unknown_attempts += other.unknown_attempts;
+    }
 }
 
 impl UndecidedItems {

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::fmt;
 use std::ops::Range;
 
-use serde::de::{MapAccess, Visitor};
+use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer as _};
 use serde_json::value::RawValue;
 
@@ -35,8 +35,12 @@ pub(crate) struct InvalidJson;
 #[derive(Deserialize)]
 struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
 
-/// Passes the key and the JSON text of each member of an object to a function.
-struct Members<F>(F);
+/// Passes the key and the JSON text of the members of an object to a function.
+struct Members<'k, F> {
+    /// If this is set, members with other keys are skipped.
+    only: Option<&'k str>,
+    visit: F,
+}
 
 impl FieldPath {
     /// Splits the path from the start of a text.
@@ -69,7 +73,7 @@ impl FieldPath {
 
         while let Some((parent, object)) = objects.pop() {
             let mut left = MAX_FIELDS.saturating_sub(paths.len());
-            let _ = visit_members(object, |key, json| {
+            let _ = visit_members(object, None, |key, json| {
                 if left == 0 {
                     return;
                 }
@@ -117,11 +121,7 @@ impl FieldPath {
         for wanted in &self.0 {
             let mut found = None;
             if json.starts_with('{') {
-                visit_members(json, |key, member| {
-                    if key == wanted {
-                        found = Some(member);
-                    }
-                })?;
+                visit_members(json, Some(wanted), |_, member| found = Some(member))?;
             }
 
             let Some(member) = found else { return Ok(None) };
@@ -188,7 +188,7 @@ impl FieldTerm {
     }
 }
 
-impl<'a, F: FnMut(&str, &'a str)> Visitor<'a> for Members<F> {
+impl<'a, F: FnMut(&str, &'a str)> Visitor<'a> for Members<'_, F> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -196,8 +196,12 @@ impl<'a, F: FnMut(&str, &'a str)> Visitor<'a> for Members<F> {
     }
 
     fn visit_map<A: MapAccess<'a>>(mut self, mut map: A) -> Result<(), A::Error> {
-        while let Some((Text(key), value)) = map.next_entry::<Text<'a>, &'a RawValue>()? {
-            (self.0)(&key, value.get());
+        while let Some(Text(key)) = map.next_key::<Text<'a>>()? {
+            if self.only.is_none_or(|only| only == key) {
+                (self.visit)(&key, map.next_value::<&'a RawValue>()?.get());
+            } else {
+                map.next_value::<IgnoredAny>()?;
+            }
         }
         Ok(())
     }
@@ -210,9 +214,13 @@ pub(crate) fn without_padding(data: &[u8]) -> &[u8] {
         .trim_ascii_start()
 }
 
-fn visit_members<'a>(json: &'a str, visit: impl FnMut(&str, &'a str)) -> Result<(), InvalidJson> {
+fn visit_members<'a>(
+    json: &'a str,
+    only: Option<&str>,
+    visit: impl FnMut(&str, &'a str),
+) -> Result<(), InvalidJson> {
     let mut parser = serde_json::Deserializer::from_str(json);
-    let visited = parser.deserialize_map(Members(visit));
+    let visited = parser.deserialize_map(Members { only, visit });
     visited.and_then(|()| parser.end()).map_err(|_| InvalidJson)
 }
 
