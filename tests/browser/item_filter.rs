@@ -46,6 +46,7 @@ async fn tenant_is_counted_filtered_and_dead_lettered() {
     open_screen(&browser, &fixture.console, &format!("queue?path={QUEUE}")).await;
     wait_for_rows(&browser, "item", &items).await;
 
+    browser.ignore_failed_requests("400 (Bad Request)");
     browser.fill("item-filter", "older:soon").await;
     browser.find_id("filter-error").await;
     assert_eq!(browser.count(BAR).await, 0, "a bad filter has no actions");
