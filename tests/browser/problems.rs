@@ -587,7 +587,7 @@ async fn poison_item_is_fixed_from_its_row() {
 
 #[tokio::test]
 async fn queue_above_the_listing_limit_offers_parking() {
-    /// The message `x` in the format of Curator's queues.
+    /// Curator writes these bytes for an item with the message `x`.
     const ITEM: &[u8] = b"\0\x01\0\x01\x01\0\0\0\x01x\x02";
 
     let server = zookeeper::start(options()).await;

@@ -47,7 +47,7 @@ async fn crash_in_gentle_job_keeps_items_and_order() {
 }
 
 /// Kills the console while it dead-letters items, and again while it replays them. After each
-/// crash, a fast job goes on, as an operator would do.
+/// crash, the test moves the remaining items with a job at full speed.
 async fn interrupt_round_trip(fixture: &mut Fixture, client: &Client, peer: &Peer, round: u32) {
     const ITEMS: usize = 100;
 

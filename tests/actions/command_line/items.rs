@@ -1,4 +1,4 @@
-//! `items`, and the jobs of `requeue`, `dead-letter` and `rm` on the items of kazoo's queues.
+//! Tests the commands that list, count and move many items, on real kazoo queues.
 
 use std::process::Stdio;
 

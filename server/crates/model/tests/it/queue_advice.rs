@@ -28,7 +28,7 @@ fn queue_of(prefix: &str, data: &[u8], depth: u32) -> TestTree {
     zk
 }
 
-/// With this limit, 5,000 of Curator's items are too many.
+/// Sets a listing limit that a Curator queue exceeds at 5,000 items.
 fn with_small_limit(zk: &TestTree) -> Revision {
     zk.revision().with_thresholds(Thresholds {
         jute_maxbuffer: Some(100_000),
