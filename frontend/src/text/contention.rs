@@ -1,7 +1,8 @@
 //! Texts for the ranking of locks, and for the page of a slow lock.
 
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::fact::wait_cause::{WaitCauseCode, format_factor};
+use zooscope_protocol::fact::cause::format_factor;
+use zooscope_protocol::fact::wait_cause::WaitCauseCode;
 use zooscope_protocol::history::contention::{TurnFigures, WaitChange, WaitExplanation};
 
 use super::{capitalized, chart_span};

@@ -10,6 +10,7 @@ use zooscope_cluster::Scope;
 use zooscope_cluster::{IncidentRecord, Problems, SimulatedCluster};
 use zooscope_host::clock::Clock;
 use zooscope_model::contention::profile;
+use zooscope_model::explanation::Past;
 use zooscope_model::views::{self, Query as _};
 use zooscope_model::{Declarations, DeclaredRecipe};
 use zooscope_protocol::access::redact::Unrestricted;
@@ -473,7 +474,7 @@ impl Run {
                     ..ContentionProfileRequest::default()
                 };
                 let sums = summary.read_sums(range, Scope::LocksSinceRecorded, &Unrestricted);
-                let text = describe_profile(&profile(&sums.unwrap(), &request, 10));
+                let text = describe_profile(&profile(&Past::only(&sums.unwrap()), &request, 10));
                 self.lines.push((self.now, format!("{path}: {text}")));
             }
             Command::MarkFault => {

@@ -22,5 +22,8 @@ pub use lock_sums::{LockSums, TurnSums};
 pub use names::ClientKey;
 pub use queue_history::{queue_figures, queue_history, widen_waits};
 pub use queue_profiler::QueueProfiler;
-pub use queue_sums::{ItemSums, QueueLevel, QueueSums, SampledRates};
+pub use queue_sums::{
+    AttemptSums, FieldSums, Groups, InnerLockSums, ItemSums, QueueDetails, QueueLevel, QueueSums,
+    SampledRates, ValueSums,
+};
 pub use range::{Cell, ClientName, Coverage, Place, SumsRange};

@@ -9,6 +9,8 @@ use serde::de::DeserializeOwned;
 
 use crate::access::redact::Redact;
 
+pub mod backlog_cause;
+pub mod cause;
 pub mod gap;
 mod guidance;
 pub mod limit;

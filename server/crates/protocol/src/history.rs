@@ -1,5 +1,6 @@
 //! The recorded past: holders, waiters and incidents.
 
+pub mod backlog;
 pub mod contention;
 pub mod event;
 pub mod item_history;

@@ -6,6 +6,8 @@
 
 mod advice;
 mod audit;
+mod backlog_cause;
+mod cause;
 mod connection_test;
 mod console;
 mod costs;

@@ -7,6 +7,7 @@ use zooscope_cluster::{ChangesQuery, ItemsQuery, Scope};
 use zooscope_model::contention::{
     contention_map, detail_start, family_statistics, is_wide, profile, widen_timeline,
 };
+use zooscope_model::explanation::Past;
 use zooscope_model::family_pattern;
 use zooscope_model::sums::{SumsRange, queue_figures, queue_history, widen_waits};
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
@@ -358,6 +359,7 @@ impl Read for ContentionProfileRequest {
 
         let answer = with_sums(&source, move |read| {
             let sums = read(times, scope)?;
+            let earlier = |times| read(times, Scope::LocksSinceRecorded).ok();
             let by_lock = ContentionRequest::default();
             let map = self
                 .map
@@ -365,7 +367,7 @@ impl Read for ContentionProfileRequest {
 
             Ok(ContentionProfile {
                 map: map.map(Box::new),
-                ..profile(&sums, &self, limit)
+                ..profile(&Past::new(&sums, &earlier), &self, limit)
             })
         });
         answer.await

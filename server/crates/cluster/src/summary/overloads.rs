@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use zooscope_model::contention::main_causes;
+use zooscope_model::explanation::{Past, explain_lock};
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::access::redact::Unrestricted;
 
@@ -36,7 +36,16 @@ impl Summary {
         if let Ok(sums) =
             (self.sums).read(range, Scope::LocksSinceRecorded, &Unrestricted, &revision)
         {
-            self.mirror.set_wait_causes(main_causes(&sums, &locks));
+            let past = Past::only(&sums);
+            let causes = locks.into_iter().filter_map(|lock| {
+                let cause = explain_lock(&past, &lock, range)?
+                    .causes
+                    .first()?
+                    .fact()?
+                    .clone();
+                Some((lock, cause))
+            });
+            self.mirror.set_wait_causes(causes.collect());
         }
     }
 }

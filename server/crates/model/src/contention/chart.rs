@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use zooscope_protocol::history::contention::{Bars, WaitingChart};
 
-use super::explanation::Subject;
+use super::subject::Subject;
 use crate::sums::{Cell, ClientName, Grid, LockSums, SumsRange, TurnSums};
 
 const MAX_BARS: u64 = 75;

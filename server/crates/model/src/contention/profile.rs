@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use zooscope_protocol::api::request::ContentionProfileRequest;
-use zooscope_protocol::fact::wait_cause::WaitCause;
 use zooscope_protocol::history::contention::{
-    ClientFigures, ContentionProfile, RankedLock, TurnFigures, WaitChange,
+    ClientFigures, ContentionProfile, RankedLock, TurnFigures, WaitChange, WaitExplanation,
 };
 use zooscope_protocol::{SessionId, ZnodePath};
 
 use super::chart::Chart;
-use super::explanation::{Subject, explain};
+use super::subject::Subject;
+use crate::explanation::{Past, explain_lock};
 use crate::learn::MIN_FOLDED;
 use crate::saturating_u32;
 use crate::sums::{Cell, ClientName, LockSums, Place, SumsRange, TurnSums};
@@ -24,6 +24,7 @@ type Places<'a> = Vec<(&'a Place, &'a Vec<Cell>)>;
 /// The columns for which the profile reports figures. Earlier columns are used only to detect a
 /// change.
 struct Period<'a> {
+    past: &'a Past<'a>,
     range: &'a SumsRange,
     columns: Range<usize>,
 }
@@ -31,13 +32,14 @@ struct Period<'a> {
 /// Computes the profile of one lock, one family or all locks. `limit` is the maximum length of the
 /// list of locks, and of the list of clients.
 ///
-/// `range` must contain all locks, because the explanation for one lock compares it with the
+/// `past` must contain all locks, because the explanation for one lock compares it with the
 /// others.
 pub fn profile(
-    range: &SumsRange,
+    past: &Past<'_>,
     request: &ContentionProfileRequest,
     limit: usize,
 ) -> ContentionProfile {
+    let range = past.shown;
     let path = request.path.as_ref();
     let client = request.client.as_deref();
     let chart = Chart::of(range);
@@ -47,6 +49,7 @@ pub fn profile(
         chart.bars.columns_in((from, to))
     });
     let period = Period {
+        past,
         range,
         columns: (selected.as_ref()).map_or(range.all_columns(), |bars| chart.columns_of(bars)),
     };
@@ -55,7 +58,6 @@ pub fn profile(
     // are not blocked. They are listed separately, unless the query asks for exactly that path.
     let (mut elections, mut wanted): (Places<'_>, Places<'_>) =
         (range.places.iter()).partition(|(place, _)| range.is_possible_election(place));
-    let all = period.subjects(&wanted);
     let text = request.q.to_lowercase();
     for places in [&mut elections, &mut wanted] {
         places.retain(|(place, cells)| {
@@ -75,23 +77,16 @@ pub fn profile(
     wanted.retain(|(place, cells)| path.is_none() || matches(place, cells, &text));
     // Choose the rows to rank. One lock has none. A family, or a search without `*`, lists single
     // locks. Otherwise each large family is one row.
-    let filtered;
-    let parts = if path.is_none() && text.is_empty() {
-        &all
-    } else {
-        filtered = match path {
-            _ if is_one_lock => Vec::new(),
-            None if text.contains('*') => period.subjects(&wanted),
-            _ => period.single_locks(&wanted),
-        };
-        &filtered
+    let parts = match path {
+        _ if is_one_lock => Vec::new(),
+        None if text.is_empty() || text.contains('*') => period.subjects(&wanted),
+        _ => period.single_locks(&wanted),
     };
-    let ranked = ranking(parts, client, limit);
-    let locks = Vec::from_iter(ranked.iter().map(|it| period.row(it, &all, client)));
+    let ranked = ranking(&parts, client, limit);
+    let locks = Vec::from_iter(ranked.iter().map(|it| period.row(it, client)));
     let listed_ms: u64 = ranked.iter().map(|it| it.sums.total.waited_ms).sum();
 
-    let mut explanation =
-        (path.filter(|_| !may_be_election)).and_then(|_| explain(range, &whole, &all));
+    let mut explanation = (path.filter(|_| !may_be_election)).and_then(|path| period.explain(path));
     // If the explanation has found a change, its list of clients and the clients in the chart come
     // from the period of that change.
     let change = explanation.as_mut().and_then(|it| it.change.as_mut());
@@ -129,7 +124,7 @@ pub fn profile(
         }),
         explanation,
         locks,
-        keys: Vec::from_iter(ranked.iter().flat_map(|it| period.hot_keys(it, &all))),
+        keys: Vec::from_iter(ranked.iter().flat_map(|it| period.hot_keys(it))),
         other_locks_ms: match is_one_lock {
             true => 0,
             false => whole.sums.total.waited_ms.saturating_sub(listed_ms),
@@ -143,25 +138,6 @@ pub fn profile(
         chart,
         map: None,
     }
-}
-
-/// The main cause of the waiting at each of these locks, if there is one.
-pub fn main_causes(range: &SumsRange, locks: &[ZnodePath]) -> BTreeMap<ZnodePath, WaitCause> {
-    let period = Period {
-        range,
-        columns: range.all_columns(),
-    };
-    let counted = range.places.iter();
-    let counted = Vec::from_iter(counted.filter(|(place, _)| !range.is_possible_election(place)));
-    let all = period.subjects(&counted);
-
-    let wanted = counted.iter().copied();
-    let wanted = Vec::from_iter(wanted.filter(|(place, _)| locks.contains(place.path())));
-    let causes = period.single_locks(&wanted).into_iter().filter_map(|lock| {
-        let cause = explain(range, &lock, &all)?.causes.first()?.fact()?.clone();
-        (!matches!(cause, WaitCause::Even { .. })).then_some((lock.path, cause))
-    });
-    causes.collect()
 }
 
 /// Whether a row matches the text filter. `text` must be in lower case.
@@ -231,7 +207,6 @@ impl<'a> Period<'a> {
         Subject {
             keys: is_family.then(|| keys.collect()),
             sums: SumsRange::sum(&cells, &self.columns),
-            columns: self.columns.clone(),
             path,
             cells,
         }
@@ -256,6 +231,15 @@ impl<'a> Period<'a> {
         }
     }
 
+    fn explain(&self, path: &ZnodePath) -> Option<WaitExplanation> {
+        let grid = self.range.grid;
+        let period = (
+            grid.start_of(self.columns.start),
+            grid.start_of(self.columns.end),
+        );
+        explain_lock(self.past, path, period)
+    }
+
     fn unexplained_row(&self, subject: &Subject<'_>) -> RankedLock {
         let is_one_lock = subject.keys.is_none();
         RankedLock {
@@ -268,17 +252,17 @@ impl<'a> Period<'a> {
         }
     }
 
-    fn row(&self, subject: &Subject<'_>, all: &[Subject<'_>], client: Option<&str>) -> RankedLock {
+    fn row(&self, subject: &Subject<'_>, client: Option<&str>) -> RankedLock {
         RankedLock {
             client: client
                 .and_then(|name| Some(client_figures(name, subject.sums.clients.get(name)?))),
-            explanation: explain(self.range, subject, all),
+            explanation: self.explain(&subject.path),
             ..self.unexplained_row(subject)
         }
     }
 
     /// Returns the locks of a family that each account for at least 5 % of its waiting time.
-    fn hot_keys(&self, family: &Subject<'_>, all: &[Subject<'_>]) -> Vec<RankedLock> {
+    fn hot_keys(&self, family: &Subject<'_>) -> Vec<RankedLock> {
         let least_ms = (family.sums.total.waited_ms / 20).max(1);
         let mut keys = Vec::from_iter(family.keys.iter().flatten().filter(|it| it.1 >= least_ms));
         keys.sort_by_key(|(_, waited_ms)| Reverse(*waited_ms));
@@ -287,7 +271,7 @@ impl<'a> Period<'a> {
             let place = (self.range.places).get_key_value(&Place::Lock((*key).clone()))?;
             Some(RankedLock {
                 family: Some(family.path.clone()),
-                ..self.row(&self.subject((*key).clone(), &vec![place]), all, None)
+                ..self.row(&self.subject((*key).clone(), &vec![place]), None)
             })
         });
         rows.collect()

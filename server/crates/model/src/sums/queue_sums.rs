@@ -3,6 +3,7 @@
 //! All types here are stored with postcard, so the order of their fields is part of the format.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::ZnodePath;
@@ -98,6 +99,35 @@ pub struct QueueDetails<C: Ord> {
     pub priorities: BTreeMap<i64, WaitSums>,
     /// The turns at locks during attempts, keyed by the family pattern of the lock.
     pub inner_locks: BTreeMap<ZnodePath, InnerLockSums>,
+    #[serde(skip)]
+    pub groups: Groups,
+}
+
+/// The sums of the items that have something in common.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Groups {
+    /// The number of items that came back for the first time.
+    pub returned_items: u64,
+    /// The number of arrivals of each priority.
+    pub arrivals_by_priority: BTreeMap<i64, u64>,
+    /// The fields that the queue's setting names, each with its largest values.
+    pub fields: BTreeMap<Arc<str>, FieldSums>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FieldSums {
+    /// The part of the period in which the setting named the field.
+    pub recorded_ms: u64,
+    pub values: BTreeMap<Arc<str>, ValueSums>,
+}
+
+/// The sums of the items that have one value in a field.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ValueSums {
+    pub arrived: u64,
+    /// The number of items that came back for the first time.
+    pub returned_items: u64,
+    pub attempts: AttemptSums,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -133,6 +163,7 @@ impl<C: Ord> Default for QueueDetails<C> {
             consumers: BTreeMap::new(),
             priorities: BTreeMap::new(),
             inner_locks: BTreeMap::new(),
+            groups: Groups::default(),
         }
     }
 }
@@ -238,6 +269,7 @@ impl<C: Ord + Clone> QueueSums<C> {
                 attempts: details.attempts,
                 priorities: details.priorities,
                 inner_locks: details.inner_locks,
+                groups: details.groups,
             })
         });
 

@@ -37,6 +37,9 @@ pub struct SumsRange {
     pub gaps: Vec<RecordingGap>,
     /// The elections and outages of ZooKeeper, the oldest first.
     pub marks: Vec<EnsembleMark>,
+    /// The mean time that ZooKeeper took for a write in each column, in microseconds. It is `None`
+    /// where no server reported it. The list may be empty.
+    pub write_latency_us: Vec<Option<u64>>,
 }
 
 /// Describes how completely one column was recorded.

@@ -64,7 +64,7 @@ impl FindingType for Overloaded {
             ],
         };
         if let Some(cause) = &self.cause {
-            summary.add_sentence([format!("{}.", cause.headline(false)).into()]);
+            summary.add_sentence([format!("{}.", cause.headline()).into()]);
         }
         summary
     }
@@ -75,51 +75,9 @@ impl FindingType for Overloaded {
 
     #[cfg(test)]
     fn examples() -> Vec<Self> {
-        use crate::fact::wait_cause::{ClientLabel, InnerLock, SlowerLocks};
-        use crate::wording::tests::CLIENT_NAME;
-
         let lock = path("locks/pay");
-        let client = || ClientLabel::new(CLIENT_NAME, Vec::from_iter(lock.path().cloned()));
-        let (before_ms, after_ms) = (78, 390);
-
-        let causes = [
-            WaitCause::SlowClient {
-                client: client(),
-                before_ms,
-                after_ms,
-                percent: 54,
-            },
-            WaitCause::LongerHolds {
-                before_ms: 400,
-                after_ms: 1_000,
-            },
-            WaitCause::MoreRequests {
-                before_per_hour: 7_200,
-                after_per_hour: 14_400,
-            },
-            WaitCause::AllLocksSlower {
-                before_ms,
-                after_ms,
-                locks: SlowerLocks {
-                    counts: Some((5, 6)),
-                },
-            },
-            WaitCause::HotKey {
-                key: path("account/4387"),
-                percent: 92,
-            },
-            WaitCause::NestedLock {
-                lock: InnerLock(path("locks/ledger").path().cloned()),
-                percent: 80,
-            },
-            WaitCause::MainHolder {
-                client: client(),
-                percent: 92,
-            },
-            WaitCause::Even { clients: 6 },
-        ];
-
-        let causes = [None].into_iter().chain(causes.map(Some));
+        let causes = WaitCause::examples().into_iter().map(Some);
+        let causes = [None].into_iter().chain(causes);
         let example = |cause| Self {
             lock: lock.clone(),
             since: SINCE,

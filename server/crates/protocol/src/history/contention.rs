@@ -105,14 +105,7 @@ impl WaitExplanation {
     #[cfg(feature = "facts")]
     pub fn new(causes: Vec<WaitCause>, change: Option<WaitChange>) -> Option<Self> {
         let main = causes.first()?;
-        let has_ended = change.as_ref().is_some_and(|change| change.until.is_some());
-
-        let client = match main {
-            WaitCause::SlowClient { client, .. } | WaitCause::MainHolder { client, .. } => {
-                client.name.clone()
-            }
-            _ => None,
-        };
+        let client = main.clients().first().and_then(|it| it.name.clone());
         let other_lock = causes.iter().find_map(|cause| match cause {
             WaitCause::HotKey { key, .. } => key.path().cloned(),
             WaitCause::NestedLock { lock, .. } => lock.0.clone(),
@@ -120,7 +113,7 @@ impl WaitExplanation {
         });
 
         Some(Self {
-            headline: main.headline(has_ended),
+            headline: main.headline(),
             client,
             other_lock,
             causes: Statement::all(causes),
@@ -239,10 +232,10 @@ pub struct ClientFigures {
 pub struct WaitExplanation {
     /// The main cause in a few words, without a full stop.
     pub headline: String,
-    /// The causes, the main one first. It may be followed by a heavily contended lock of the
-    /// family, and by a nested lock.
+    /// The causes, the main one first. The parts of a rise come before the causes that were there
+    /// all along.
     pub causes: Vec<Statement<WaitCause>>,
-    /// The client that the main cause blames.
+    /// The client that the main cause blames. Of several, this is the first by name.
     pub client: Option<String>,
     /// The first other lock that the causes name: a heavily contended lock of the family, or a
     /// nested lock.
@@ -251,14 +244,15 @@ pub struct WaitExplanation {
     pub change: Option<WaitChange>,
 }
 
-/// The most recent period in which holds were longer, or requests more frequent, than before.
+/// The most recent period in which the load or the waiting was higher than before. It may begin
+/// before the requested range.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct WaitChange {
     pub since: Timestamp,
     /// The end of the period. `None` if it lasts until the end of the range.
     pub until: Option<Timestamp>,
-    /// The figures from the first attempt to acquire in the range until `since`.
+    /// The figures of the time before `since` with which the period was compared.
     pub before: TurnFigures,
     /// The figures from `since` to `until`.
     pub after: TurnFigures,

@@ -1,136 +1,330 @@
 //! The causes of waiting at a lock.
 
-use crate::fact::wait_cause::{ClientLabel, InnerLock, WaitCause, format_factor};
+use super::cause::{client_names, durations, factor, rates};
+use crate::fact::wait_cause::WaitCause;
 use crate::fact::{Wording, counted};
 use crate::text::duration::format_short_duration;
 
-impl WaitCause {
-    /// Returns the cause in a few words, without a full stop. If `has_ended` is set, a change is
-    /// described in the past tense.
-    pub fn headline(&self, has_ended: bool) -> String {
-        let (holds, are) = match has_ended {
-            true => ("held", "were"),
-            false => ("holds", "are"),
-        };
+const HOLD: [&str; 3] = ["holds", "hold", "held"];
+const ASK: [&str; 3] = ["asks", "ask", "asked"];
 
-        match self {
+impl WaitCause {
+    /// Returns the cause in a few words, without a full stop.
+    pub fn headline(&self) -> String {
+        let count = self.clients().len();
+        let clients = client_names(self.clients(), 2);
+
+        match *self {
             Self::SlowClient {
-                client,
                 before_ms,
                 after_ms,
+                part,
                 ..
-            } => format!(
-                "{} {holds} it {} longer",
-                client.subject(),
-                factor(*before_ms, *after_ms)
-            ),
+            } => {
+                let factor = factor(before_ms, after_ms);
+                format!("{clients} {} it {factor} longer", part.verb(count, HOLD))
+            }
             Self::LongerHolds {
                 before_ms,
                 after_ms,
-            } => format!("All holds {are} {} longer", factor(*before_ms, *after_ms)),
+                part,
+            } => {
+                let factor = factor(before_ms, after_ms);
+                format!("All holds {} {factor} longer", part.tense("are", "were"))
+            }
             Self::MoreRequests {
                 before_per_hour,
                 after_per_hour,
-            } => format!(
-                "{} as many requests",
-                factor(*before_per_hour, *after_per_hour)
-            ),
-            Self::AllLocksSlower { .. } => "Most locks slowed down together".to_owned(),
-            Self::HotKey { percent, .. } => format!("One key has {percent}% of the waiting"),
-            Self::NestedLock { lock, .. } => format!("Its holders wait for {}", lock.text()),
-            Self::MainHolder { client, percent } => {
-                format!("{} causes {percent}%", client.subject())
+                part,
+            } => {
+                let factor = factor(before_per_hour, after_per_hour);
+                format!("{}{factor} as many requests", part.tense("", "There were "))
             }
-            Self::Even { clients } => format!("{}, evenly", counted(*clients, "client")),
+            Self::EagerClient {
+                before_per_hour,
+                after_per_hour,
+                part,
+                ..
+            } => {
+                let factor = factor(before_per_hour, after_per_hour);
+                format!("{clients} {} {factor} as often", part.verb(count, ASK))
+            }
+            Self::MoreClients {
+                before,
+                after,
+                part,
+            } => {
+                format!(
+                    "{}{after} clients instead of {before}",
+                    part.tense("", "There were ")
+                )
+            }
+            Self::Stalls {
+                count,
+                stall_ms,
+                part,
+                ..
+            } => format!(
+                "{} {} {}",
+                counted(count, "long hold"),
+                part.verb(count as usize, ["takes", "take", "took"]),
+                format_short_duration(stall_ms)
+            ),
+            Self::SlowZookeeper { part, .. } => {
+                format!("ZooKeeper {} slow", part.tense("has become", "was"))
+            }
+            Self::AllLocksSlower { .. } => "Most locks slowed down together".to_owned(),
+            Self::HotKey { percent, part, .. } => {
+                format!(
+                    "One key {} {percent}% of the waiting",
+                    part.tense("has", "had")
+                )
+            }
+            Self::NestedLock { ref lock, part, .. } => {
+                format!(
+                    "Its holders {} for {}",
+                    part.tense("wait", "waited"),
+                    lock.text()
+                )
+            }
+            Self::MainHolder { percent, part, .. } => {
+                format!("{clients} {} {percent}%", part.tense("causes", "caused"))
+            }
+            Self::Even { clients, .. } => format!("{}, evenly", counted(clients, "client")),
+            Self::AlwaysBusy { part, .. } => {
+                format!("It {} always busy", part.tense("has become", "was"))
+            }
+            Self::MoreWaiting { part, .. } => {
+                format!("The waiting {}", part.tense("has risen", "was higher"))
+            }
+        }
+    }
+
+    /// Returns what an operator can do about the cause.
+    pub fn advice(&self) -> &'static str {
+        match self {
+            Self::SlowClient { .. } => {
+                "Check the logs and the last deployment of the slow clients."
+            }
+            Self::LongerHolds { .. } => {
+                "Look at the work that all clients do while they hold the lock."
+            }
+            Self::MoreRequests { .. } => {
+                "Ask for the lock less often, or split it into several locks."
+            }
+            Self::EagerClient { .. } => "Find out why these requests have increased.",
+            Self::MoreClients { .. } => {
+                "Run fewer clients, or split the lock. More clients only wait longer."
+            }
+            Self::Stalls { .. } => {
+                "Look for a pause or a timeout in the holders' logs at the time of a long hold."
+            }
+            Self::SlowZookeeper { .. } => "Check the disks and the load of the ZooKeeper servers.",
+            Self::AllLocksSlower { .. } => {
+                "Look for something that they share, such as ZooKeeper, a machine or a database."
+            }
+            Self::HotKey { .. } => "Find out why this key is used so much, or split it.",
+            Self::NestedLock { .. } => {
+                "Find out why the other lock is slow, or take it outside this one."
+            }
+            Self::MainHolder { .. } => "Let this client do less work while it holds the lock.",
+            Self::Even { .. } | Self::AlwaysBusy { .. } | Self::MoreWaiting { .. } => {
+                "Do less work while holding the lock, ask for it less often, or split it."
+            }
         }
     }
 }
 
 impl Wording for WaitCause {
     fn sentence(&self) -> String {
-        let holds = |before_ms: &u64, after_ms: &u64| {
-            let [before, after] = [*before_ms, *after_ms].map(format_short_duration);
-            format!("{after} instead of {before}")
-        };
+        let count = self.clients().len();
+        let clients = client_names(self.clients(), 4);
 
-        match self {
+        let (sentence, part) = match *self {
             Self::SlowClient {
-                client,
                 before_ms,
                 after_ms,
                 percent,
+                part,
+                ..
             } => {
-                let share = match percent {
+                let causes = part.verb(count, ["causes", "cause", "caused"]);
+                let waiting = match percent {
                     0 => String::new(),
-                    _ => format!(", and causes {percent}% of the waiting"),
+                    _ => format!(", and {causes} {percent}% of the waiting"),
                 };
-                let holds = holds(before_ms, after_ms);
-                format!("{} holds the lock for {holds}{share}.", client.subject())
+                let (holds, durations) = (part.verb(count, HOLD), durations(before_ms, after_ms));
+                (
+                    format!("{clients} {holds} the lock for {durations}{waiting}."),
+                    part,
+                )
             }
             Self::LongerHolds {
                 before_ms,
                 after_ms,
-            } => format!(
-                "A hold takes {}, including the handover. No single client explains that.",
-                holds(before_ms, after_ms)
-            ),
+                part,
+            } => {
+                let (takes, durations) =
+                    (part.tense("takes", "took"), durations(before_ms, after_ms));
+                (
+                    format!(
+                        "Across all clients, a hold {takes} {durations}, including the handover."
+                    ),
+                    part,
+                )
+            }
             Self::MoreRequests {
                 before_per_hour,
                 after_per_hour,
+                part,
             } => {
-                let (divisor, unit) = match before_per_hour {
-                    ..600 => (1, "an hour"),
-                    _ => (60, "a minute"),
-                };
-                let [before, after] =
-                    [before_per_hour, after_per_hour].map(|count| (count + divisor / 2) / divisor);
-                format!("There are {after} requests {unit} instead of {before}.")
+                let rates = rates(before_per_hour, after_per_hour, "requests");
+                (
+                    format!("There {} {rates}.", part.tense("are", "were")),
+                    part,
+                )
+            }
+            Self::EagerClient {
+                before_per_hour,
+                after_per_hour,
+                part,
+                ..
+            } => {
+                let rates = rates(before_per_hour, after_per_hour, "times");
+                (
+                    format!("{clients} {} for the lock {rates}.", part.verb(count, ASK)),
+                    part,
+                )
+            }
+            Self::MoreClients {
+                before,
+                after,
+                part,
+            } => (
+                format!(
+                    "{after} clients {} the lock instead of {before}.",
+                    part.tense("use", "used")
+                ),
+                part,
+            ),
+            Self::Stalls {
+                count,
+                holds,
+                stall_ms,
+                usual_ms,
+                part,
+            } => {
+                let takes = part.verb(count as usize, ["takes", "take", "took"]);
+                (
+                    format!(
+                        "{count} of {holds} holds {takes} about {}.",
+                        durations(usual_ms, stall_ms)
+                    ),
+                    part,
+                )
+            }
+            Self::SlowZookeeper {
+                write_before_ms,
+                write_after_ms,
+                before_ms,
+                after_ms,
+                part,
+            } => {
+                let takes = part.tense("takes", "took");
+                let writes = durations(write_before_ms, write_after_ms);
+                let holds = durations(before_ms, after_ms);
+                (
+                    format!("A write to ZooKeeper {takes} {writes}, so a hold {takes} {holds}."),
+                    part,
+                )
             }
             Self::AllLocksSlower {
                 before_ms,
                 after_ms,
-                locks,
+                ref locks,
+                part,
             } => {
                 let locks = match locks.counts {
                     Some((slower, busy)) => format!("Of {busy} busy locks, {slower}"),
                     None => "Most busy locks".to_owned(),
                 };
-                format!(
-                    "{locks} slowed down together, for all their clients. Here a hold takes {}. Look for something that they \
-                     share, such as ZooKeeper, a machine or a database.",
-                    holds(before_ms, after_ms)
+                let (takes, durations) =
+                    (part.tense("takes", "took"), durations(before_ms, after_ms));
+                (
+                    format!(
+                        "{locks} slowed down together, for all their clients. Here a hold {takes} {durations}."
+                    ),
+                    part,
                 )
             }
-            Self::HotKey { key, percent } => {
-                format!("{} has {percent}% of this family's waiting.", key.text())
+            Self::HotKey {
+                ref key,
+                percent,
+                part,
+            } => {
+                let has = part.tense("has", "had");
+                (
+                    format!("{} {has} {percent}% of this family's waiting.", key.text()),
+                    part,
+                )
             }
-            Self::NestedLock { lock, percent } => format!(
-                "The holders spend {percent}% of their time waiting for {}.",
-                lock.text()
-            ),
-            Self::MainHolder { client, percent } => {
-                format!("{} causes {percent}% of the waiting.", client.subject())
+            Self::NestedLock {
+                ref lock,
+                percent,
+                part,
+            } => {
+                let spend = part.tense("spend", "spent");
+                (
+                    format!(
+                        "The holders {spend} {percent}% of their time waiting for {}.",
+                        lock.text()
+                    ),
+                    part,
+                )
             }
-            Self::Even { clients } => format!(
-                "The waiting is spread over {}, and none stands out.",
-                counted(*clients, "client")
+            Self::MainHolder { percent, part, .. } => (
+                format!(
+                    "{clients} {} {percent}% of the waiting.",
+                    part.tense("causes", "caused")
+                ),
+                part,
             ),
-        }
+            Self::Even { clients, part } => {
+                let clients = counted(clients, "client");
+                (
+                    format!("The waiting is spread over {clients}, and none stands out."),
+                    part,
+                )
+            }
+            Self::AlwaysBusy {
+                before_percent,
+                after_percent,
+                part,
+            } => {
+                let is = part.tense("is", "was");
+                (
+                    format!(
+                        "The lock {is} held for {after_percent}% of the time instead of {before_percent}%. No single cause stands out."
+                    ),
+                    part,
+                )
+            }
+            Self::MoreWaiting {
+                before_hundredths,
+                after_hundredths,
+                part,
+            } => {
+                let [before, after] =
+                    [before_hundredths, after_hundredths].map(|it| it as f64 / 100.0);
+                let wait = part.tense("wait", "waited");
+                (
+                    format!(
+                        "On average, {after} clients {wait} instead of {before}. No single cause stands out."
+                    ),
+                    part,
+                )
+            }
+        };
+        sentence + &part.share()
     }
-}
-
-impl ClientLabel {
-    fn subject(&self) -> &str {
-        self.name.as_deref().unwrap_or("(masked)")
-    }
-}
-
-impl InnerLock {
-    fn text(&self) -> &str {
-        self.0.as_ref().map_or("another lock", |path| path.as_str())
-    }
-}
-
-fn factor(before: u64, after: u64) -> String {
-    format_factor(after as f64 / before.max(1) as f64)
 }

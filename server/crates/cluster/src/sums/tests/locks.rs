@@ -2,6 +2,7 @@ use std::sync::Arc;
 
 use rusqlite::Connection;
 use zooscope_model::contention::{self, contention_map, family_statistics};
+use zooscope_model::explanation::Past;
 use zooscope_model::sums::{ClientKey, Histogram, LockSums, SumsRange, TurnSums};
 use zooscope_model::{ClusterState, Record, Revision, Tree};
 use zooscope_protocol::access::redact::{Reader, Unrestricted};
@@ -28,7 +29,7 @@ fn profile(range: &SumsRange, path: Option<&ZnodePath>, limit: usize) -> Content
         path: path.cloned(),
         ..ContentionProfileRequest::default()
     };
-    contention::profile(range, &request, limit)
+    contention::profile(&Past::only(range), &request, limit)
 }
 
 /// Creates a client whose session id is `number`. The name of client 9 comes from its registration.
@@ -255,7 +256,7 @@ fn selection_filter_and_client_narrow_the_ranking() {
         };
         change(&mut request);
 
-        let profile = contention::profile(&range, &request, 10);
+        let profile = contention::profile(&Past::only(&range), &request, 10);
         let locks = profile.locks.iter().map(|it| it.path.as_str());
         let names = Vec::from_iter(locks).join(" ");
         (
