@@ -1,36 +1,17 @@
 //! Explains why clients wait at a lock, and why a queue is behind, from the sums.
+//!
+//! One method serves both. It finds a period in which the load or the waiting was higher than
+//! before (`change`, `series`), splits the rise of the load into terms that add up to it, and names
+//! each term that is large and certain (`account`). The modules `lock` and `queue` supply the
+//! series, the terms, and the causes that need no change.
 
+mod account;
+mod change;
+mod lock;
 mod past;
+mod queue;
+mod series;
 
-use zooscope_protocol::history::backlog::{BacklogExplanation, QueueNeeds};
-use zooscope_protocol::history::contention::WaitExplanation;
-use zooscope_protocol::{Timestamp, ZnodePath};
-
+pub use lock::explain_lock;
 pub use past::{Past, ReadSums};
-
-/// Why a queue is behind, and what it needs.
-#[derive(Debug, Clone, Default)]
-pub struct QueueAssessment {
-    /// `None` if the queue is not behind, and its load has not risen.
-    pub explanation: Option<BacklogExplanation>,
-    /// `None` without claims, with too few attempts, or if a lock or the listing is a cause.
-    pub needs: Option<QueueNeeds>,
-}
-
-/// Explains the waiting at a lock or family during `period`.
-pub fn explain_lock(
-    _past: &Past<'_>,
-    _path: &ZnodePath,
-    _period: (Timestamp, Timestamp),
-) -> Option<WaitExplanation> {
-    None
-}
-
-/// Explains the backlog of a queue during `period`, and says what the queue needs at its end.
-pub fn assess_queue(
-    _past: &Past<'_>,
-    _path: &ZnodePath,
-    _period: (Timestamp, Timestamp),
-) -> QueueAssessment {
-    QueueAssessment::default()
-}
+pub use queue::{QueueAssessment, assess_queue};

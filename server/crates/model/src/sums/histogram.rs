@@ -23,10 +23,9 @@ pub struct Histogram {
 
 impl Histogram {
     pub fn add(&mut self, millis: u64) {
-        let bucket = (histogram_position(millis) * f64::from(BUCKETS_PER_BAR)) as u16;
         match millis {
             0 => self.zeros += 1,
-            _ => *self.buckets.entry(bucket).or_default() += 1,
+            _ => *self.buckets.entry(bucket_of(millis)).or_default() += 1,
         }
         self.max_ms = self.max_ms.max(millis);
     }
@@ -74,12 +73,29 @@ impl Histogram {
             seen = seen.saturating_add(**count);
             rank <= seen
         });
-        let buckets_per_decade = histogram_position(10) * f64::from(BUCKETS_PER_BAR);
-        let middle = |bucket: u16| 10_f64.powf((f64::from(bucket) + 0.5) / buckets_per_decade);
+        found.map_or(self.max_ms, |(bucket, _)| self.middle_ms(*bucket))
+    }
 
-        found.map_or(self.max_ms, |(bucket, _)| {
-            self.max_ms.min(middle(*bucket).round() as u64)
-        })
+    fn middle_ms(&self, bucket: u16) -> u64 {
+        let buckets_per_decade = histogram_position(10) * f64::from(BUCKETS_PER_BAR);
+        let middle = 10_f64.powf((f64::from(bucket) + 0.5) / buckets_per_decade);
+        self.max_ms.min(middle.round() as u64)
+    }
+
+    /// Returns the duration that this share of all durations does not exceed.
+    pub(crate) fn quantile_ms(&self, share: f64) -> u64 {
+        self.duration_at((self.count() as f64 * share).ceil() as u64)
+    }
+
+    /// Returns the durations from `least_ms` on, each with its count. Durations of 0 ms are left
+    /// out.
+    pub(crate) fn durations_from(&self, least_ms: u64) -> impl Iterator<Item = (u64, u64)> {
+        let buckets = self.buckets.range(bucket_of(least_ms)..);
+        buckets.map(|(bucket, count)| (self.middle_ms(*bucket), *count))
+    }
+
+    pub(crate) fn max_ms(&self) -> u64 {
+        self.max_ms
     }
 
     /// Returns the number of durations in each bar of a chart.
@@ -98,4 +114,8 @@ impl Histogram {
     pub fn size(&self) -> usize {
         self.buckets.len()
     }
+}
+
+fn bucket_of(millis: u64) -> u16 {
+    (histogram_position(millis) * f64::from(BUCKETS_PER_BAR)) as u16
 }

@@ -353,7 +353,7 @@ impl WaitSums {
 }
 
 impl AttemptSums {
-    pub(super) fn add(&mut self, other: &Self) {
+    pub(crate) fn add(&mut self, other: &Self) {
         sum(&mut self.count, other.count);
         sum(&mut self.total_ms, other.total_ms);
         sum(&mut self.busy_ms, other.busy_ms);
