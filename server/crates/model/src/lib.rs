@@ -1,6 +1,7 @@
 #![cfg_attr(doc, doc = include_str!("../README.md"))]
 
 pub mod contention;
+mod data;
 pub mod explanation;
 mod judge;
 mod learn;

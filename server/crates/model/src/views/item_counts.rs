@@ -8,10 +8,11 @@ use std::fmt;
 use sha2::{Digest as _, Sha256};
 use zooscope_protocol::tree::item_counts::{FieldCounts, ValueCount};
 
-use super::item_filter::{Doubt, ItemProperties, field_value};
-use super::search::fields::FieldPath;
+use super::item_filter::ItemProperties;
 use super::search::language::SearchQueryError;
-use super::search::messages::Message;
+use crate::data::fields::FieldPath;
+use crate::data::messages::Message;
+use crate::data::values::{Doubt, field_value};
 use crate::saturating_u32;
 
 const MAX_VALUES: usize = 10;

@@ -1,18 +1,16 @@
 //! Decides whether one item matches a filter. The answer may be in doubt, and such an item is never
 //! selected.
 
-use std::borrow::Cow;
-
 use regex::bytes::Regex;
-use zooscope_protocol::tree::item_counts::UndecidedItems;
 use zooscope_protocol::{DeadLetterOrigin, Stat, Timestamp};
 
-use super::search::fields::{FieldPath, FieldTerm, InvalidJson, without_padding};
 use super::search::language::{
     Comparison, Place, Quantity, SearchQueryError, Subject, Term, compile, literal_pattern,
     parse_terms,
 };
-use super::search::messages::{Cut, Message};
+use crate::data::fields::FieldTerm;
+use crate::data::messages::Message;
+use crate::data::values::{Doubt, in_json, unanimous};
 
 /// Terms that an item must all match, for example `tenant=acme older:1h`. The default matches every
 /// item.
@@ -42,15 +40,6 @@ pub(super) trait ItemProperties {
     fn is_taken(&self) -> bool;
     /// The origin of a dead letter, or `None` for another item.
     fn origin(&self) -> Result<Option<&DeadLetterOrigin>, Doubt>;
-}
-
-/// Why a question about an item has no answer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Doubt {
-    Unread,
-    Unreadable,
-    MessagesDiffer,
-    UnknownAttempts,
 }
 
 pub(super) type Verdict = Result<bool, Doubt>;
@@ -218,38 +207,6 @@ impl TextTerm {
     }
 }
 
-impl Doubt {
-    pub(super) fn count_in(self, undecided: &mut UndecidedItems) {
-        *match self {
-            Self::Unread => &mut undecided.unread,
-            Self::Unreadable => &mut undecided.unreadable,
-            Self::MessagesDiffer => &mut undecided.partly_matching,
-            Self::UnknownAttempts => &mut undecided.unknown_attempts,
-        } += 1;
-    }
-}
-
-impl From<Cut> for Doubt {
-    fn from(cut: Cut) -> Self {
-        match cut {
-            Cut::Unread => Self::Unread,
-            Cut::Unreadable => Self::Unreadable,
-        }
-    }
-}
-
-/// Returns the value that a field has in all messages of an item.
-pub(super) fn field_value<'a>(
-    field: &FieldPath,
-    messages: &'a [Message<'_>],
-) -> Result<Option<Cow<'a, str>>, Doubt> {
-    unanimous(
-        messages
-            .iter()
-            .map(|message| in_json(message, |json| field.value(json))),
-    )
-}
-
 /// Joins verdicts that must all be true. One that is false decides, whatever is in doubt.
 pub(super) fn all(verdicts: impl IntoIterator<Item = Verdict>) -> Verdict {
     let mut result = Ok(true);
@@ -260,31 +217,4 @@ pub(super) fn all(verdicts: impl IntoIterator<Item = Verdict>) -> Verdict {
         result = result.and(verdict);
     }
     result
-}
-
-/// Returns the answer that all messages of an item give.
-fn unanimous<T: PartialEq>(answers: impl Iterator<Item = Result<T, Doubt>>) -> Result<T, Doubt> {
-    let mut first = None;
-    let mut doubt = None;
-    for answer in answers {
-        match answer {
-            Ok(answer) if first.as_ref().is_some_and(|first| *first != answer) => {
-                return Err(Doubt::MessagesDiffer);
-            }
-            Ok(answer) => first = Some(answer),
-            Err(reason) => doubt = doubt.or(Some(reason)),
-        }
-    }
-    doubt.map_or(first.ok_or(Doubt::Unreadable), Err)
-}
-
-/// Looks for a field in a message. The beginning of a message can only show that it is no object.
-fn in_json<'a, T>(
-    message: &'a Message<'_>,
-    find: impl FnOnce(&'a [u8]) -> Result<Option<T>, InvalidJson>,
-) -> Result<Option<T>, Doubt> {
-    match (message.cut, without_padding(&message.bytes).first()) {
-        (Some(cut), None | Some(b'{')) => Err(cut.into()),
-        _ => find(&message.bytes).map_err(|InvalidJson| Doubt::Unreadable),
-    }
 }

@@ -14,9 +14,10 @@ use zooscope_protocol::{DeadLetterOrigin, Item, QueueKind, Stat, Target, Timesta
 use super::Query;
 use super::backlogs::backlog_items;
 use super::item_counts::{CountBy, FieldSample, Tally};
-use super::item_filter::{Doubt, ItemFilter, ItemProperties, all};
+use super::item_filter::{ItemFilter, ItemProperties, all};
 use super::queues::{items_after, queue, queue_items, visible_attempts};
-use super::search::messages::{Cut, Decoder, Message};
+use crate::data::messages::{Cut, Decoder, Message};
+use crate::data::values::Doubt;
 use crate::learn::Attempts;
 use crate::recognize::queue_items::QueueItems;
 use crate::revision::Revision;

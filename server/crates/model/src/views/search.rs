@@ -1,9 +1,6 @@
 //! Searches the znodes of a tree, page by page. Paths are built only for matches.
 
-pub(super) mod fields;
 pub(super) mod language;
-pub(super) mod messages;
-mod number;
 
 use std::borrow::Cow;
 use std::ops::{ControlFlow, Range};
@@ -14,13 +11,13 @@ use zooscope_protocol::tree::search::{Excerpt, SearchMatch, SearchPage};
 use zooscope_protocol::zookeeper::path_pattern::PatternProgress;
 use zooscope_protocol::{PathPattern, SessionId, Stat, Timestamp, ZnodePath};
 
-use self::fields::FieldTerm;
 pub use self::language::SearchQueryError;
 use self::language::{
     Comparison, Place, Quantity, Subject, Term, compile, literal_pattern, parse_terms,
 };
-use self::messages::Decoder;
-use self::number::Operator;
+use crate::data::fields::FieldTerm;
+use crate::data::messages::Decoder;
+use crate::data::number::Operator;
 use crate::tree::{Coverage, Tree, Znode};
 
 const MAX_EXCERPT_CHARS: usize = 200;

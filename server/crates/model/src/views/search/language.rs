@@ -8,8 +8,8 @@ use zooscope_protocol::SessionId;
 use zooscope_protocol::text::duration::{ParseDurationError, parse_duration};
 use zooscope_protocol::zookeeper::ids::ParseIdError;
 
-use super::fields::FieldTerm;
-use super::number::Operator;
+use crate::data::fields::FieldTerm;
+use crate::data::number::Operator;
 use crate::recognize::members::invalid_regex;
 
 /// The maximum number of terms that look at text. Each may be a regular expression, which may use a

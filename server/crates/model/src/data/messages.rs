@@ -69,7 +69,7 @@ impl Decoder {
 
     /// Returns the forms in which a search looks at data: its decoded messages, and then the data
     /// as it is stored.
-    pub(super) fn forms<'a>(&mut self, data: &'a [u8], is_whole: bool) -> Vec<Cow<'a, [u8]>> {
+    pub(crate) fn forms<'a>(&mut self, data: &'a [u8], is_whole: bool) -> Vec<Cow<'a, [u8]>> {
         let size = if is_whole { data.len() } else { usize::MAX };
         let messages = self.messages(data, size).into_iter();
 

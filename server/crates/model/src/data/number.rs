@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::fmt;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Operator {
+pub(crate) enum Operator {
     Equal,
     Unequal,
     Greater,
@@ -15,7 +15,7 @@ pub(super) enum Operator {
 
 /// The number `0.{digits}` times ten to the power of `exponent`. Equal numbers have equal fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Decimal {
+pub(crate) struct Decimal {
     sign: Ordering,
     exponent: i64,
     /// The digits without zeros at either end.
@@ -24,7 +24,7 @@ pub(super) struct Decimal {
 
 impl Operator {
     /// Splits the operator from the start of a text.
-    pub(super) fn split(text: &str) -> Option<(Self, &str)> {
+    pub(crate) fn split(text: &str) -> Option<(Self, &str)> {
         let operators = [
             ("!=", Self::Unequal),
             (">=", Self::AtLeast),
@@ -38,7 +38,7 @@ impl Operator {
             .find_map(|(symbol, operator)| Some((operator, text.strip_prefix(symbol)?)))
     }
 
-    pub(super) fn accepts(self, ordering: Ordering) -> bool {
+    pub(crate) fn accepts(self, ordering: Ordering) -> bool {
         match self {
             Self::Equal => ordering.is_eq(),
             Self::Unequal => ordering.is_ne(),
@@ -52,10 +52,10 @@ impl Operator {
 
 impl Decimal {
     /// The most zeros that are written out before an exponent is used.
-    pub(super) const MAX_PLAIN_DIGITS: usize = 40;
+    pub(crate) const MAX_PLAIN_DIGITS: usize = 40;
 
     /// Parses a number as JSON writes it.
-    pub(super) fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         let (sign, unsigned) = match text.strip_prefix('-') {
             Some(unsigned) => (Ordering::Less, unsigned),
             None => (Ordering::Greater, text),
@@ -84,7 +84,7 @@ impl Decimal {
         })
     }
 
-    pub(super) fn compare(&self, other: &Self) -> Ordering {
+    pub(crate) fn compare(&self, other: &Self) -> Ordering {
         let magnitude = (self.exponent, &self.digits).cmp(&(other.exponent, &other.digits));
         self.sign.cmp(&other.sign).then(match self.sign {
             Ordering::Less => magnitude.reverse(),
@@ -116,6 +116,6 @@ impl fmt::Display for Decimal {
     }
 }
 
-pub(super) fn is_digits(text: &str) -> bool {
+pub(crate) fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }

@@ -144,7 +144,7 @@ impl fmt::Display for FieldPath {
 impl FieldTerm {
     /// Splits the term from the start of a text. Returns `None` unless the text begins with a path
     /// and an operator, and the reason if no valid value follows.
-    pub(super) fn split(text: &str) -> Option<Result<(Self, &str), &'static str>> {
+    pub(crate) fn split(text: &str) -> Option<Result<(Self, &str), &'static str>> {
         let (path, rest) = FieldPath::split(text)?;
         let (operator, value) = Operator::split(rest)?;
 
