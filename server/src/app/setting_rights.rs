@@ -139,12 +139,13 @@ impl AppState {
 }
 
 /// Returns the part of a setting that declares which recipe its path follows. Returns `None` if the
-/// setting has only limits and notes.
+/// setting has only limits, fields and notes.
 fn recipe_of(setting: &Declaration) -> Option<Declaration> {
     let mut recipe = Declaration {
         name: String::new(),
         note: None,
         runbook: None,
+        fields: Vec::new(),
         actions: true,
         ..setting.clone()
     };
@@ -207,6 +208,7 @@ fn with_limits_of(
         unique_names,
         actions,
         runbook,
+        fields,
         name: _,
         hold_s: _,
         give_up_percent: _,
@@ -233,6 +235,7 @@ fn with_limits_of(
         ),
         ("actions", !actions && earlier.actions),
         ("runbook", is_changed(runbook, &earlier.runbook)),
+        ("fields", is_changed(fields, &earlier.fields)),
     ];
 
     match changes.into_iter().find(|(_, is_changed)| *is_changed) {
@@ -246,4 +249,24 @@ fn with_limits_of(
 /// Returns whether a field has a new value. A default value means that the field was left out.
 fn is_changed<T: Default + PartialEq>(wanted: &T, earlier: &T) -> bool {
     wanted != earlier && *wanted != T::default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn operator_can_neither_name_nor_remove_fields() {
+        let plain = Declaration::new("jobs".to_owned(), "/jobs".to_owned());
+        let grouped = Declaration {
+            fields: vec!["type".to_owned()],
+            ..plain.clone()
+        };
+
+        assert!(matches!(
+            with_limits_of(&plain, &grouped),
+            Err(RequestRefusal::FieldNeedsAdministrator { .. })
+        ));
+        assert_eq!(with_limits_of(&grouped, &plain).ok(), Some(grouped));
+    }
 }

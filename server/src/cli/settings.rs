@@ -62,6 +62,10 @@ struct Fields {
     /// Warn if an item waits longer for a consumer.
     #[arg(long, value_name = "TIME")]
     wait: Option<String>,
+    /// One or two JSON fields by which a queue's items are grouped, such as type,tenant. Their
+    /// largest values are stored.
+    #[arg(long = "fields", value_name = "FIELDS")]
+    item_fields: Option<String>,
     /// A regular expression for the names of its znodes.
     #[arg(long, value_name = "REGEX")]
     members: Option<String>,
@@ -98,6 +102,12 @@ impl Fields {
             } else if setting.kind.is_some_and(|kind| !kind.has(limit)) {
                 setting.set_limit(limit, None);
             }
+        }
+
+        if let Some(text) = &self.item_fields {
+            setting.fields = Declaration::split_fields(text);
+        } else if setting.kind.is_some_and(|kind| !kind.is_queue()) {
+            setting.fields.clear();
         }
 
         setting.members = self.members.as_ref().map_or(setting.members, filled);

@@ -58,6 +58,7 @@ mod tests {
             ("readers = 'r'", "recipe.orders.readers"),
             ("capacity = 2", "recipe.orders.capacity"),
             ("identity = { json = 'owner' }", "recipe.orders.identity"),
+            ("fields = ['type']", "recipe.orders.fields"),
             ("capasity = 2", "capasity"),
             ("identity = 'base64'", "base64"),
             (

@@ -17,6 +17,7 @@ pub(super) struct Draft {
     pub(super) readers: RwSignal<String>,
     pub(super) capacity: RwSignal<String>,
     pub(super) claims: RwSignal<String>,
+    pub(super) item_fields: RwSignal<String>,
     /// The decoder for client names. The JSON pointer of the `Json` decoder is kept in a separate
     /// field.
     pub(super) identity: RwSignal<IdentityDecoder>,
@@ -62,6 +63,7 @@ impl Draft {
             );
         }
 
+        self.item_fields.set(setting.fields.join(", "));
         self.kind.set(setting.kind);
         self.identity.set(identity);
         self.persistent.set(setting.persistent);
@@ -119,9 +121,11 @@ impl Draft {
     /// Builds a setting from all fields. Reactive.
     pub(super) fn whole(self) -> Result<Declaration, String> {
         let kind = self.kind.get();
+        let of_queue = |field| typed(field).filter(|_| kind.is_none_or(DeclaredKind::is_queue));
         let setting = Declaration {
             kind,
-            claims: typed(self.claims).filter(|_| kind.is_none_or(DeclaredKind::is_queue)),
+            claims: of_queue(self.claims),
+            fields: Declaration::split_fields(&of_queue(self.item_fields).unwrap_or_default()),
             actions: !self.actions_off.get(),
             runbook: typed(self.runbook),
             ..self.limits_and_note()?

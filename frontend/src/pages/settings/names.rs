@@ -53,6 +53,14 @@ const CLAIMS: TextInput = TextInput {
     help: Some("Where the consumers of a queue claim its items, such as Curator's lock path."),
     testid: "recipe-claims",
 };
+const ITEM_FIELDS: TextInput = TextInput {
+    label: "Group items by",
+    hint: "type, args.tenant",
+    help: Some(
+        "One or two JSON fields of a queue's items. The console stores the ten largest values of each.",
+    ),
+    testid: "recipe-fields",
+};
 const POINTER: TextInput = TextInput {
     label: "JSON pointer",
     hint: "/owner/host",
@@ -102,6 +110,7 @@ pub(super) fn name_fields(draft: Draft) -> AnyView {
         <div class="setting-fields">
             {dynamic(members)}
             {dynamic(of_kind)}
+            {when(move || kind.get().is_none_or(DeclaredKind::is_queue), move || input(ITEM_FIELDS, draft.item_fields))}
             {when(move || draft.has_names() && !kind.get().is_some_and(DeclaredKind::is_queue), of_contenders)}
             {input(RUNBOOK, draft.runbook)}
             {checkbox("Disable actions", Some(text::ACTIONS_OFF_HELP), draft.actions_off)}

@@ -37,6 +37,12 @@ impl Decoder {
     /// Each stored byte adds this much to the budget, so ordinary data never uses it up.
     const BUDGET_PER_BYTE: usize = 32;
 
+    /// Creates a decoder for work that is repeated for each item of a queue, so its budget is
+    /// small.
+    pub(crate) fn for_one_item() -> Self {
+        Self { budget: 64 * 1024 }
+    }
+
     /// Returns at least one message. `data` is the beginning of a znode's data, and `size` its
     /// whole length. If more messages may follow, an empty one that is cut stands for them.
     pub(crate) fn messages<'a>(&mut self, data: &'a [u8], size: usize) -> Vec<Message<'a>> {

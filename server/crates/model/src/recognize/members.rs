@@ -18,8 +18,8 @@ mod names;
 mod protobuf;
 pub(crate) mod sequence;
 
-pub(crate) use declared::invalid_regex;
 pub use declared::{DeclarationError, Declarations, DeclaredRecipe, PathRules};
+pub(crate) use declared::{FieldValues, ItemFields, invalid_regex};
 pub(crate) use identity::{
     address_in, decode_identity, displayable, id_in_data, id_in_name, is_payload, is_symfony_token,
 };

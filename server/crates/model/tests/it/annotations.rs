@@ -265,6 +265,33 @@ fn invalid_annotation_names_its_key() {
 }
 
 #[test]
+fn fields_are_validated_and_change_no_rule() {
+    let with_fields = |fields: &[&str]| Declaration {
+        fields: fields.iter().copied().map(str::to_owned).collect(),
+        ..annotation("/a")
+    };
+
+    let long = "a".repeat(101);
+    for (fields, reason) in [
+        (vec!["a", "b", "c"], "at most two"),
+        (vec!["a", "\"a\""], "are the same"),
+        (vec![""], "write each field"),
+        (vec!["a b"], "write each field"),
+        (vec![long.as_str()], "100 characters"),
+        (vec!["priority"], "double quotes"),
+    ] {
+        let error = DeclaredRecipe::new(with_fields(&fields)).unwrap_err();
+        assert_eq!(error.key(), "fields");
+        assert!(error.to_string().contains(reason), "{fields:?}: {error}");
+    }
+
+    let setting = with_fields(&["\"priority\"", "args.tenant"]);
+    let revision = declare(&TestTree::default(), setting);
+    let rules = revision.declarations().rules(&"/a".parse().unwrap());
+    assert_eq!(rules, zooscope_model::PathRules::default());
+}
+
+#[test]
 fn list_of_processes_is_no_election() {
     // This returns the kind that is detected for two sequential znodes with this label. A `#` in
     // the label stands for the number of the client.

@@ -320,6 +320,10 @@ impl Declaration {
                 .iter()
                 .map(|claims| clause("Claims are in ", claims, "")),
         );
+        if !self.fields.is_empty() {
+            let fields = self.fields.join(", ");
+            clauses.push(clause("Items are grouped by ", &fields, ""));
+        }
         clauses.extend((!self.actions).then(|| clause("Actions are ", "disabled", "")));
         clauses.extend(self.runbook.iter().map(|_| clause("Has a ", "runbook", "")));
         clauses

@@ -83,6 +83,11 @@ pub struct Declaration {
     /// The number of items above which a queue causes a warning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_depth: Option<u32>,
+    /// For a queue: one or two fields of its items' JSON, such as `type` or `args.tenant`. The
+    /// console stores the ten largest values of each with the queue's sums, unless `[[audit.mask]]`
+    /// covers the items.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fields: Vec<String>,
     /// A regular expression that matches the whole name of each member. Members are sorted by the
     /// number in the capture group `sequence`, or by creation if there is no number. Priority
     /// queues sort by the capture group `priority` first.
@@ -142,6 +147,7 @@ impl Declaration {
             pause_s: None,
             wait_s: None,
             max_depth: None,
+            fields: Vec::new(),
             members: None,
             readers: None,
             persistent: false,
@@ -177,6 +183,19 @@ impl Declaration {
             Limit::Wait => self.wait_s = value,
             Limit::Depth => self.max_depth = value,
         }
+    }
+
+    /// Splits a typed list of [`fields`](Self::fields) at each comma outside double quotes.
+    pub fn split_fields(text: &str) -> Vec<String> {
+        let (mut is_quoted, mut is_escaped) = (false, false);
+        let fields = text.split(|c: char| {
+            is_quoted ^= c == '"' && !is_escaped;
+            is_escaped = c == '\\' && !is_escaped;
+            c == ',' && !is_quoted
+        });
+
+        let fields = fields.map(str::trim).filter(|field| !field.is_empty());
+        fields.map(str::to_owned).collect()
     }
 
     /// Returns whether the setting declares nothing about its path.
@@ -351,4 +370,16 @@ pub struct BuiltInRecipe {
 pub enum RecipeKind {
     Lock(LockKind),
     Queue(QueueKind),
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn typed_fields_are_split_outside_quotes() {
+        let fields = Declaration::split_fields(r#" type, args."a\", b" ,"#);
+        assert_eq!(fields, ["type", r#"args."a\", b""#]);
+        assert!(Declaration::split_fields(" ").is_empty());
+    }
 }

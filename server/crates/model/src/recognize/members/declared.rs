@@ -18,8 +18,10 @@ use super::{ClassifiedChild, ItemNameShape, MemberKind, Position, claimed_item, 
 use crate::tree::{Name, Tree, Znode};
 
 mod annotation;
+mod item_fields;
 
 pub use annotation::PathRules;
+pub(crate) use item_fields::{FieldValues, ItemFields};
 
 /// A validated declaration with its compiled patterns.
 #[derive(Debug)]
@@ -30,6 +32,7 @@ pub struct DeclaredRecipe {
     /// itself.
     members: Option<Regex>,
     readers: Option<Regex>,
+    fields: Option<ItemFields>,
     /// Whether the names of members contain their number.
     pub(crate) is_numbered: bool,
 }
@@ -92,6 +95,8 @@ impl DeclaredRecipe {
             DeclarationError::invalid("path", format!("the path pattern is invalid: {error}"))
         })?;
         annotation::validate(&declaration)?;
+        let fields = ItemFields::parse(&declaration)
+            .map_err(|reason| DeclarationError::invalid("fields", reason))?;
 
         let whole_name = |text: &str| {
             regex("members", "member", text)?;
@@ -166,6 +171,7 @@ impl DeclaredRecipe {
                 path,
                 members,
                 readers,
+                fields,
                 is_numbered,
             }),
         }
@@ -420,6 +426,14 @@ impl Declarations {
 
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// Returns the fields that the first declaration names for a queue at exactly this path.
+    pub(crate) fn item_fields(&self, queue: &ZnodePath) -> Option<&ItemFields> {
+        self.0.iter().find_map(|declared| {
+            let fields = declared.fields.as_ref();
+            fields.filter(|_| declared.path.matches(queue))
+        })
     }
 
     /// The paths of the settings that have no wildcard.
