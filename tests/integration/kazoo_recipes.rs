@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use harness::history::wait_for_recording;
 use harness::lock_fixture::{
     LockFixture, SharedLockFixture, assert_states, contender_names, identities, strings,
 };
 use harness::{ObjectState, Peer, TIMEOUT, eventually, zookeeper};
 use serde_json::json;
+use zooscope_protocol::history::queue::QueueHistory;
 use zooscope_protocol::{LockKind, LockMode, MemberState, QueueKind};
 
 static FIXTURE: SharedLockFixture = SharedLockFixture::const_new();
@@ -287,8 +289,14 @@ async fn taken_item_stays_until_consumed() {
         );
     }
 
-    for (data, priority) in [("last", 300), ("first", 50), ("middle", 100)] {
-        peer.put_with("worker a", data, json!({"priority": priority}))
+    let console = fixture.console();
+    wait_for_recording(console).await;
+    let setting = json!({"path": path, "fields": ["type"]});
+    assert_eq!(console.post("/recipes", &setting).await.status, 200);
+
+    for (name, priority) in [("last", 300), ("first", 50), ("middle", 100)] {
+        let data = json!({"type": name}).to_string();
+        peer.put_with("worker a", &data, json!({"priority": priority}))
             .await;
     }
 
@@ -305,7 +313,7 @@ async fn taken_item_stays_until_consumed() {
         (&json!(3), &json!(true))
     );
 
-    let items = fixture.console().items(path).await;
+    let items = console.items(path).await;
     let consumers: Vec<_> = items
         .iter()
         .map(|item| item.taken_by.map(|session| session.to_string()))
@@ -333,6 +341,15 @@ async fn taken_item_stays_until_consumed() {
     fixture.wait_for_depth(path, 2, Some(0)).await;
     assert_eq!(fixture.item_texts(path).await, shown[1..]);
     assert_eq!(fixture.take_items("worker a", 1).await, shown[1..2]);
+
+    let url = format!("/clusters/test/history/queue?path={path}");
+    let has_both_returns = |history: &QueueHistory| history.figures.returned >= Some(2);
+    let history = console.wait_for_json(&url, has_both_returns).await;
+    let details = history.figures.details.unwrap();
+    let values = details.fields[0].values.iter();
+    let mut values = Vec::from_iter(values.map(|it| (&*it.value, it.arrived, it.returned_items)));
+    values.sort_unstable();
+    assert_eq!(values, [("first", 1, 1), ("last", 1, 0), ("middle", 1, 1)]);
 }
 
 #[tokio::test]

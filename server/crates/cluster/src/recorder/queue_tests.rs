@@ -1,5 +1,6 @@
 //! Queues that are fed to the recorder with a simulated clock.
 
+mod groups;
 mod items;
 mod samples;
 mod sums;
@@ -65,6 +66,12 @@ fn item(number: i64) -> ZnodePath {
 
 fn claim(number: i64) -> ZnodePath {
     path(&format!("/q/taken/entry-100-{number:010}"))
+}
+
+/// Returns the data of a Curator item.
+fn framed(text: &str) -> String {
+    let length = char::from(text.len() as u8);
+    format!("\0\x01\0\x01\x01\0\0\0{length}{text}\x02")
 }
 
 fn by_ann(kind: ActionKind) -> ItemAction {

@@ -18,6 +18,7 @@ use zooscope_protocol::{SessionId, Stat, Timestamp, ZnodePath, Zxid};
 use super::block;
 use super::item_rows::{ItemSummary, StoredClaim};
 use super::row::Row;
+use crate::sums::queues::entry::{decode_entry, encode_entry};
 
 /// Asserts that the value with these named fields is written as `parts`, and read back from them.
 #[track_caller]
@@ -109,6 +110,33 @@ fn queue_sums_keep_their_bytes() {
             &[35, 36, 37],
         ],
     );
+}
+
+#[test]
+fn groups_follow_the_sums_of_their_queue() {
+    let mut sums = QueueSums::<i64> {
+        details: Some(Box::default()),
+        ..QueueSums::default()
+    };
+    let start = postcard::to_stdvec(&sums).unwrap();
+    assert_eq!(encode_entry(&sums), start);
+    assert_eq!(decode_entry(&start).unwrap(), sums);
+
+    let attempts = json!({"count": 7, "total_ms": 8, "busy_ms": 9});
+    let groups = json!({
+        "returned_items": 1,
+        "arrivals_by_priority": {"1": 3},
+        "fields": {"type": {
+            "recorded_ms": 4,
+            "values": {"mail": {"arrived": 5, "returned_items": 6, "attempts": attempts}},
+        }},
+    });
+    sums.details.as_mut().unwrap().groups = serde_json::from_str(&groups.to_string()).unwrap();
+
+    let tail = b"\x01\x01\x02\x03\x01\x04type\x04\x01\x04mail\x05\x06\x07\x08\x09";
+    let bytes = [start.as_slice(), tail.as_slice()].concat();
+    assert_eq!(encode_entry(&sums), bytes);
+    assert_eq!(decode_entry(&bytes).unwrap(), sums);
 }
 
 #[test]

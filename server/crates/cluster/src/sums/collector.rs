@@ -133,7 +133,7 @@ impl Collector {
         for step in steps.iter().filter(|step| step.is_observed) {
             let width = self.width_at(step.at);
             let sums = self.queue_columns.sums(step.queue.clone(), step.at, width);
-            sums.count(&step.kind);
+            self.queues.count(step, sums);
         }
 
         self.queue_columns.settle(until);

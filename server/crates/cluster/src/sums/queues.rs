@@ -3,6 +3,7 @@
 
 mod budget;
 mod crowding;
+pub(crate) mod entry;
 mod reading;
 mod store;
 

@@ -19,7 +19,14 @@ pub(super) fn decode<'a, T: Deserialize<'a>>(
 
 /// Deserializes a value. A failure is treated as damage to the file.
 pub(super) fn decode_bytes<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> rusqlite::Result<T> {
-    postcard::from_bytes(bytes).map_err(|error| {
+    decode_start(bytes).map(|(value, _)| value)
+}
+
+/// Like [`decode_bytes`], but also returns the bytes after the value.
+pub(super) fn decode_start<'a, T: Deserialize<'a>>(
+    bytes: &'a [u8],
+) -> rusqlite::Result<(T, &'a [u8])> {
+    postcard::take_from_bytes(bytes).map_err(|error| {
         rusqlite::Error::FromSqlConversionFailure(0, Type::Blob, error.to_string().into())
     })
 }

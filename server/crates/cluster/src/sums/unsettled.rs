@@ -12,6 +12,8 @@ use super::queues::QueueColumn;
 /// The maximum number of sums that wait to be saved. While the database cannot be written, the
 /// oldest columns are dropped, and the charts show them as unknown.
 const MAX_SETTLED_SUMS: usize = 100_000;
+/// This many values of fields count as one sum towards that limit.
+const VALUES_PER_SUM: usize = 10;
 
 #[derive(Debug, Default)]
 pub(crate) struct QueueColumns {
@@ -39,7 +41,7 @@ impl QueueColumns {
         while let Some(oldest) = self.unsettled.first_entry()
             && oldest.get().start.0 + oldest.get().width <= until.0
         {
-            self.settled_sums += oldest.get().queues.len();
+            self.settled_sums += size(oldest.get());
             self.settled.push_back(oldest.remove());
         }
     }
@@ -48,7 +50,7 @@ impl QueueColumns {
         while self.settled_sums > MAX_SETTLED_SUMS
             && let Some(dropped) = self.settled.pop_front()
         {
-            self.settled_sums -= dropped.queues.len();
+            self.settled_sums -= size(&dropped);
         }
     }
 
@@ -57,4 +59,10 @@ impl QueueColumns {
         self.settled_sums = 0;
         std::mem::take(&mut self.settled).into()
     }
+}
+
+fn size(column: &QueueColumn) -> usize {
+    let fields = column.queues.values().flat_map(QueueSums::fields);
+    let values: usize = fields.map(|field| field.values.len()).sum();
+    column.queues.len() + values / VALUES_PER_SUM
 }

@@ -13,6 +13,7 @@ use super::Revision;
 use crate::learn::{
     Change, Claim, ItemEnd, ItemEvent, ItemTracker, QueueEvents, ReturningItem, ZnodeId,
 };
+use crate::recognize::members::FieldValues;
 use crate::recognize::queue_items::ItemFacts;
 use crate::tree::{diff, names_by_parent};
 
@@ -40,6 +41,16 @@ pub struct ItemStep {
     pub kind: StepKind,
     /// The item of an arrival or the claim of a return, with its czxid.
     znode: Option<(ZnodePath, Zxid)>,
+    /// Set if the item arrives with this step, or comes back for the first time.
+    pub(crate) groups: Option<ItemGroups>,
+}
+
+/// The properties by which the sums group an item.
+#[derive(Debug, Clone)]
+pub(crate) struct ItemGroups {
+    pub(crate) path: ZnodePath,
+    pub(crate) priority: Option<i64>,
+    pub(crate) values: FieldValues,
 }
 
 #[derive(Debug, Clone)]
@@ -85,6 +96,8 @@ pub struct Departure {
     pub chain: Option<u64>,
     /// Whether the item was first taken when it left, so that its wait has not been reported.
     ends_wait: bool,
+    /// Whether the item had come back before, under this name or another.
+    has_returned: bool,
     priority: Option<i64>,
 }
 
@@ -126,7 +139,8 @@ impl ItemLedger {
         let compared = (!is_observed).then(|| events_between(before, after, at));
         for queue in compared.as_ref().unwrap_or(&after.observations.item_events) {
             for event in &queue.events {
-                if let Some(kind) = self.step(event, queue, before, at) {
+                let counted = self.counted_item(event);
+                if let Some(kind) = self.step(event, queue, before, after, at) {
                     self.pending.push_back(ItemStep {
                         queue: queue.path.clone(),
                         is_of_application: queue.queue.recipe.application.is_some(),
@@ -142,6 +156,7 @@ impl ItemLedger {
                             }
                             _ => None,
                         },
+                        groups: counted.map(|item| ItemGroups::of(item, &queue.path, after)),
                     });
                 }
             }
@@ -185,6 +200,7 @@ impl ItemLedger {
                         queue: step.queue.clone(),
                         kind,
                         znode: None,
+                        groups: None,
                         ..step
                     }));
                 }
@@ -195,16 +211,31 @@ impl ItemLedger {
         steps
     }
 
+    /// Returns the item of an arrival, or of a first return. Without room to remember a return, the
+    /// ledger could not tell it from the next one.
+    fn counted_item<'a>(&self, event: &'a ItemEvent) -> Option<&'a ItemFacts> {
+        let has_room = self.returned.len() < MAX_RETURNED_ITEMS;
+        match event {
+            ItemEvent::Arrived { item, .. } => Some(item),
+            ItemEvent::Returned { item, .. } => {
+                (has_room && !self.returned.contains_key(&item.path)).then_some(item)
+            }
+            _ => None,
+        }
+    }
+
     fn step(
         &mut self,
         event: &ItemEvent,
         queue: &QueueEvents,
         before: &Revision,
+        after: &Revision,
         at: Timestamp,
     ) -> Option<StepKind> {
         match event {
             ItemEvent::Arrived { item, replaces } => {
-                let is_return = replaces.is_some_and(|old| self.mark_requeued(&queue.path, old));
+                let is_return =
+                    replaces.is_some_and(|old| self.mark_requeued(&queue.path, old, item, after));
                 if is_return {
                     self.ended_claims(item);
                 }
@@ -241,29 +272,43 @@ impl ItemLedger {
         has_room.then(|| self.returned.entry(item.path.clone()).or_default())
     }
 
-    /// Returns `false` if the end of the old znode has been taken already.
-    fn mark_requeued(&mut self, queue: &ZnodePath, czxid: Zxid) -> bool {
-        let mut steps = self.pending.iter_mut().rev();
-        let old = steps.find_map(|step| match &mut step.kind {
-            StepKind::Left(item) if item.czxid == czxid && step.queue == *queue => {
-                Some(item).filter(|item| item.outcome != ItemOutcome::Requeued)
+    /// Notes that `new` has replaced the znode with the czxid `old`. Returns `false` if the end of
+    /// the old znode has been taken already.
+    fn mark_requeued(
+        &mut self,
+        queue: &ZnodePath,
+        old: Zxid,
+        new: &ItemFacts,
+        after: &Revision,
+    ) -> bool {
+        let has_room = self.returned.len() < MAX_RETURNED_ITEMS;
+
+        for step in self.pending.iter_mut().rev() {
+            if let StepKind::Left(item) = &mut step.kind
+                && item.czxid == old
+                && step.queue == *queue
+                && item.outcome != ItemOutcome::Requeued
+            {
+                item.outcome = ItemOutcome::Requeued;
+                step.groups =
+                    (has_room && !item.has_returned).then(|| ItemGroups::of(new, queue, after));
+                return true;
             }
-            _ => None,
-        });
-        old.map(|item| item.outcome = ItemOutcome::Requeued)
-            .is_some()
+        }
+        false
     }
 
-    fn withdraw_return(&mut self, ended: &mut EndedClaims, czxid: Zxid) {
+    /// Returns whether the withdrawn return was the first of its item.
+    fn withdraw_return(&mut self, ended: &mut EndedClaims, czxid: Zxid) -> bool {
         if let Some(last) = ended.claims.last_mut() {
             last.ended = None;
         }
 
         let is_its_return =
             |step: &ItemStep| matches!(step.kind, StepKind::Returned { claim } if claim == czxid);
-        if let Some(index) = self.pending.iter().rposition(is_its_return) {
-            self.pending.remove(index);
-        }
+        let index = self.pending.iter().rposition(is_its_return);
+        let step = index.and_then(|index| self.pending.remove(index));
+        step.is_some_and(|step| step.groups.is_some())
     }
 
     fn departure(
@@ -279,10 +324,13 @@ impl ItemLedger {
             && earlier.is_none()
             && queue.queue.item_kind.item_locks().is_none();
 
+        let mut has_returned = earlier.is_some();
         let mut ended = earlier.unwrap_or_default();
         match end {
             ItemEnd::Claimed(claim) => ended.add(claim, before, None),
-            ItemEnd::AfterClaim { claim, .. } => self.withdraw_return(&mut ended, claim.czxid),
+            ItemEnd::AfterClaim { claim, .. } => {
+                has_returned &= !self.withdraw_return(&mut ended, claim.czxid);
+            }
             ItemEnd::Taken | ItemEnd::Unknown => {}
         }
 
@@ -305,7 +353,20 @@ impl ItemLedger {
                 .saturating_add(returning.map_or(0, |item| item.times)),
             chain: returning.and_then(|item| item.chain),
             ends_wait,
+            has_returned,
             priority: item.priority,
+        }
+    }
+}
+
+impl ItemGroups {
+    fn of(item: &ItemFacts, queue: &ZnodePath, revision: &Revision) -> Self {
+        let fields = revision.declarations().item_fields(queue);
+        let values = fields.and_then(|fields| Some(fields.values(revision.tree.get(&item.path)?)));
+        Self {
+            path: item.path.clone(),
+            priority: item.priority,
+            values: values.unwrap_or_default(),
         }
     }
 }

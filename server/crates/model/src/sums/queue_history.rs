@@ -4,12 +4,12 @@ use std::cmp::Reverse;
 
 use zooscope_protocol::history::item_history::ItemWaits;
 use zooscope_protocol::history::queue::{
-    AttemptFigures, ConsumerFigures, InnerLockFigures, PriorityFigures, QueueDetailFigures,
-    QueueFigures, QueueHistory,
+    AttemptFigures, ConsumerFigures, FieldFigures, InnerLockFigures, PriorityFigures,
+    QueueDetailFigures, QueueFigures, QueueHistory, ValueFigures,
 };
 use zooscope_protocol::{Timestamp, ZnodePath};
 
-use super::queue_sums::{AttemptSums, ItemSums, QueueDetails, QueueSums};
+use super::queue_sums::{AttemptSums, FieldSums, ItemSums, QueueDetails, QueueSums};
 use super::range::{ClientName, SumsRange};
 
 const MAX_COLUMNS: u64 = 120;
@@ -202,5 +202,25 @@ fn detail_figures(details: &QueueDetails<ClientName>) -> QueueDetailFigures {
             waited_ms: sums.waited_ms,
             held_ms: sums.held_ms,
         })),
+        returned_items: details.groups.returned_items,
+        fields: Vec::from_iter(
+            (details.groups.fields.iter()).map(|(name, sums)| field_figures(name, sums)),
+        ),
+    }
+}
+
+fn field_figures(name: &str, field: &FieldSums) -> FieldFigures {
+    let mut values = Vec::from_iter(field.values.iter().map(|(value, sums)| ValueFigures {
+        value: value.to_string(),
+        arrived: sums.arrived,
+        returned_items: sums.returned_items,
+        attempts: attempt_figures(sums.attempts),
+    }));
+    values.sort_by_key(|it| Reverse((it.attempts.busy_ms, it.arrived)));
+
+    FieldFigures {
+        field: name.to_owned(),
+        recorded_ms: field.recorded_ms,
+        values,
     }
 }

@@ -5,15 +5,16 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use zooscope_protocol::access::redact::Masks;
+use zooscope_protocol::access::redact::{Masks, Reader as _};
 use zooscope_protocol::{Member, QueueKind, SessionId, Timestamp, ZnodePath, Zxid};
 
 use super::names::{ClientKey, Names, add_host};
-use super::queue_sums::{AttemptSums, InnerLockSums, QueueLevel, QueueSums};
+use super::queue_sums::{AttemptSums, InnerLockSums, QueueLevel, QueueSums, ValueSums};
 use crate::learn::{Claim, ItemEnd, ItemEvent, QueueFlow, TurnEvent};
 use crate::recognize::family_patterns::family_pattern;
+use crate::recognize::members::{FieldValues, ItemFields};
 use crate::recognize::recipes::TakenItems;
-use crate::revision::Revision;
+use crate::revision::{ItemOutcome, ItemStep, Revision, StepKind};
 use crate::views;
 
 type Client = Arc<ClientKey>;
@@ -28,6 +29,7 @@ pub struct QueueProfiler {
     /// The holds of locks that began during an attempt, by the holder's znode.
     inner_holds: HashMap<ZnodePath, InnerHold>,
     names: Names,
+    masks: Masks,
     /// The time at which the sums were last taken.
     since: Timestamp,
 }
@@ -53,14 +55,17 @@ struct QueueState {
     lacks_unread: bool,
     /// The directory of the claims, if they show the attempts.
     claims: Option<ZnodePath>,
+    fields: Option<ItemFields>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Attempt {
     client: Option<Client>,
     session: Option<SessionId>,
     since: Timestamp,
     charged_until: Timestamp,
+    item: ZnodePath,
+    values: FieldValues,
 }
 
 #[derive(Debug)]
@@ -71,11 +76,12 @@ struct InnerHold {
 }
 
 impl QueueProfiler {
-    /// Creates a profiler. It takes no consumer names from the znodes that `masks` covers, because
-    /// its sums are written to disk.
+    /// Creates a profiler. It takes neither consumer names nor values of fields from the znodes
+    /// that `masks` covers, because its sums are written to disk.
     pub fn new(masks: Masks) -> Self {
         Self {
-            names: Names::new(masks),
+            names: Names::new(Masks(masks.0.clone())),
+            masks,
             ..Self::default()
         }
     }
@@ -96,11 +102,12 @@ impl QueueProfiler {
             let followed = self.queues.entry(queue.path.clone());
             let followed = followed.or_insert_with(|| FollowedQueue::new(self.since));
             followed.advance(at);
-            followed.state = QueueState::of(revision, &queue.path).unwrap_or_default();
+            let state = QueueState::of(revision, &queue.path).unwrap_or_default();
+            followed.set_state(state, revision, &self.masks);
 
             for event in &queue.events {
-                if let ItemEvent::Claimed { claim, .. } = event {
-                    self.begin_attempt(&queue.path, &claim.path, revision, Some(at));
+                if let ItemEvent::Claimed { item, claim } = event {
+                    self.begin_attempt(&queue.path, &item.path, &claim.path, revision, Some(at));
                 }
             }
         }
@@ -123,6 +130,34 @@ impl QueueProfiler {
                     self.end_attempt(&queue.path, claim, at, is_counted);
                 }
             }
+        }
+    }
+
+    /// Adds a settled step to the sums of its queue: to the totals, and to the groups of its item.
+    pub fn count<C: Ord + Clone>(&self, step: &ItemStep, sums: &mut QueueSums<C>) {
+        sums.count(&step.kind);
+        let Some(item) = &step.groups else {
+            return;
+        };
+
+        let groups = &mut sums.details.get_or_insert_default().groups;
+        let mut part = ValueSums::default();
+        match &step.kind {
+            StepKind::Arrived => {
+                part.arrived = 1;
+                if let Some(priority) = item.priority {
+                    *groups.arrivals_by_priority.entry(priority).or_default() += 1;
+                }
+            }
+            StepKind::Left(left) if left.outcome != ItemOutcome::Requeued => return,
+            _ => {
+                part.returned_items = 1;
+                groups.returned_items += 1;
+            }
+        }
+
+        if !item.values.is_empty() && self.masks.can_see_data(&item.path) {
+            groups.add_item(&item.values, &part);
         }
     }
 
@@ -174,26 +209,26 @@ impl QueueProfiler {
             return;
         };
         let in_flight = state.claims.as_ref().and(state.in_flight).unwrap_or(0);
-        queue.state = state;
+        queue.set_state(state, revision, &self.masks);
 
         let mut claims = Vec::new();
         if queue.attempts.len() != in_flight as usize {
             let items = revision.queue(path).and_then(|it| revision.items(it));
             let taken = items.iter().filter(|_| in_flight > 0);
             let taken = taken.flat_map(|items| items.taken_items(TakenItems::MAX_SCANNED));
-            claims.extend(taken.map(|(_, claim, stat)| (stat.czxid, claim)));
+            claims.extend(taken.map(|(item, claim, stat)| (item, (stat.czxid, claim))));
 
             let exists = |(czxid, claim): &(Zxid, ZnodePath)| {
                 let znode = revision.tree.get(claim);
                 in_flight > 0 && znode.is_some_and(|znode| znode.stat().czxid == *czxid)
             };
             queue.attempts.retain(|claim, _| exists(claim));
-            claims.retain(|claim| !queue.attempts.contains_key(claim));
+            claims.retain(|(_, claim)| !queue.attempts.contains_key(claim));
         }
 
         self.queues.insert(path.clone(), queue);
-        for (_, claim) in claims {
-            self.begin_attempt(path, &claim, revision, None);
+        for (item, (_, claim)) in claims {
+            self.begin_attempt(path, &item, &claim, revision, None);
         }
     }
 
@@ -201,6 +236,7 @@ impl QueueProfiler {
     fn begin_attempt(
         &mut self,
         path: &ZnodePath,
+        item: &ZnodePath,
         claim: &ZnodePath,
         revision: &Revision,
         since: Option<Timestamp>,
@@ -215,6 +251,8 @@ impl QueueProfiler {
             session: consumer.session,
             since: since.unwrap_or(consumer.created),
             charged_until: queue.summed_until,
+            item: item.clone(),
+            values: queue.state.values_of(item, revision, &self.masks),
         };
         if let Some(session) = consumer.session {
             self.claims.insert((session, consumer.czxid), path.clone());
@@ -230,11 +268,10 @@ impl QueueProfiler {
             return;
         };
         let attempt = queue.attempts.remove(&(claim.czxid, claim.path.clone()));
-        let attempt = attempt.unwrap_or(Attempt {
-            client: None,
-            session: None,
+        let attempt = attempt.unwrap_or_else(|| Attempt {
             since: claim.created,
             charged_until: at,
+            ..Attempt::default()
         });
         if let Some(session) = attempt.session {
             self.claims.remove(&(session, claim.czxid));
@@ -329,7 +366,14 @@ impl QueueState {
             waiting: Some(waiting),
             lacks_unread: !revision.observations.can_count_unread_items(path),
             claims: queue.claims.clone().filter(|_| queue.shows_attempts()),
+            fields: revision.declarations().item_fields(path).cloned(),
         })
+    }
+
+    fn values_of(&self, item: &ZnodePath, revision: &Revision, masks: &Masks) -> FieldValues {
+        let fields = self.fields.as_ref().filter(|_| masks.can_see_data(item));
+        let values = fields.and_then(|fields| Some(fields.values(revision.tree.get(item)?)));
+        values.unwrap_or_default()
     }
 }
 
@@ -339,6 +383,16 @@ impl FollowedQueue {
             summed_until: since,
             ..Self::default()
         }
+    }
+
+    /// If the setting names other fields than before, the running attempts read their items again.
+    fn set_state(&mut self, state: QueueState, revision: &Revision, masks: &Masks) {
+        if state.fields != self.state.fields {
+            for attempt in self.attempts.values_mut() {
+                attempt.values = state.values_of(&attempt.item, revision, masks);
+            }
+        }
+        self.state = state;
     }
 
     /// Counts the time up to `to`. The state must not have changed before then.
@@ -368,6 +422,10 @@ impl FollowedQueue {
         }
         if state.claims.is_some() {
             sums.attempts.get_or_insert_default();
+        }
+        for name in state.fields.iter().flat_map(ItemFields::names) {
+            let fields = &mut sums.details.get_or_insert_default().groups.fields;
+            fields.entry(name.clone()).or_default().recorded_ms += passed_ms;
         }
     }
 
@@ -403,6 +461,14 @@ impl Attempt {
         if let Some(client) = &self.client {
             let consumers = &mut sums.details.get_or_insert_default().consumers;
             consumers.entry(client.clone()).or_default().add(part);
+        }
+        if !self.values.is_empty() {
+            let part = ValueSums {
+                attempts: *part,
+                ..ValueSums::default()
+            };
+            let groups = &mut sums.details.get_or_insert_default().groups;
+            groups.add_item(&self.values, &part);
         }
     }
 }

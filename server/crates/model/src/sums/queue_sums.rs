@@ -15,6 +15,9 @@ use crate::revision::{ItemOutcome, StepKind};
 const MAX_CONSUMERS: usize = 200;
 const MAX_PRIORITIES: usize = 20;
 const MAX_INNER_LOCKS: usize = 8;
+const MAX_VALUES: usize = 10;
+/// While sums are added up, a field that reaches this many values loses the smaller half of them.
+const MAX_COLLECTED_VALUES: usize = 100;
 
 /// The sums of one queue. `C` identifies a consumer. A part that is `None` is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -99,6 +102,7 @@ pub struct QueueDetails<C: Ord> {
     pub priorities: BTreeMap<i64, WaitSums>,
     /// The turns at locks during attempts, keyed by the family pattern of the lock.
     pub inner_locks: BTreeMap<ZnodePath, InnerLockSums>,
+    /// The store appends the groups to the other sums, unless they are empty.
     #[serde(skip)]
     pub groups: Groups,
 }
@@ -292,7 +296,13 @@ impl<C: Ord + Clone> QueueSums<C> {
         self.details.iter().flat_map(|it| it.consumers.keys())
     }
 
-    /// Keeps the busiest consumers, the most frequent priorities and the slowest inner locks.
+    /// Returns the fields that the queue's setting has named.
+    pub fn fields(&self) -> impl Iterator<Item = &FieldSums> {
+        self.details.iter().flat_map(|it| it.groups.fields.values())
+    }
+
+    /// Keeps the busiest consumers, the most frequent priorities, the slowest inner locks and the
+    /// largest values of each field.
     pub fn keep_largest(&mut self) {
         if let Some(details) = &mut self.details {
             keep_largest(&mut details.consumers, MAX_CONSUMERS, |it| it.busy_ms);
@@ -302,6 +312,7 @@ impl<C: Ord + Clone> QueueSums<C> {
                 MAX_INNER_LOCKS,
                 InnerLockSums::total_ms,
             );
+            details.groups.keep_largest();
         }
     }
 }
@@ -321,6 +332,75 @@ impl<C: Ord + Clone> QueueDetails<C> {
         for (lock, sums) in &other.inner_locks {
             self.inner_locks.entry(lock.clone()).or_default().add(sums);
         }
+        self.groups.add(&other.groups);
+    }
+}
+
+impl Groups {
+    pub fn add(&mut self, other: &Self) {
+        sum(&mut self.returned_items, other.returned_items);
+        for (priority, count) in &other.arrivals_by_priority {
+            sum(
+                self.arrivals_by_priority.entry(*priority).or_default(),
+                *count,
+            );
+        }
+
+        for (name, field) in &other.fields {
+            let own = self.fields.entry(name.clone()).or_default();
+            sum(&mut own.recorded_ms, field.recorded_ms);
+            for (value, sums) in &field.values {
+                own.add_value(value, sums);
+            }
+        }
+    }
+
+    /// Adds `part` to each value of one item. `values` has the name of a field with each value.
+    pub(super) fn add_item(&mut self, values: &[(Arc<str>, Arc<str>)], part: &ValueSums) {
+        for (name, value) in values {
+            let field = self.fields.entry(name.clone()).or_default();
+            field.add_value(value, part);
+        }
+    }
+
+    fn keep_largest(&mut self) {
+        keep_largest(&mut self.arrivals_by_priority, MAX_PRIORITIES, |it| *it);
+        for field in self.fields.values_mut() {
+            field.keep_largest(MAX_VALUES);
+        }
+    }
+}
+
+impl FieldSums {
+    fn add_value(&mut self, value: &Arc<str>, part: &ValueSums) {
+        self.values.entry(value.clone()).or_default().add(part);
+        if self.values.len() >= MAX_COLLECTED_VALUES {
+            self.keep_largest(MAX_COLLECTED_VALUES / 2);
+        }
+    }
+
+    /// The size of a value is its share of the busy time or of the arrivals, whichever is greater.
+    /// A flood that nobody has taken yet then stays, and so does a rare value that is slow.
+    fn keep_largest(&mut self, limit: usize) {
+        let mut total = ValueSums::default();
+        for sums in self.values.values() {
+            total.add(sums);
+        }
+
+        let share = |part: u64, whole: u64| (u128::from(part) << 32) / u128::from(whole.max(1));
+        keep_largest(&mut self.values, limit, |sums| {
+            let of_time = share(sums.attempts.busy_ms, total.attempts.busy_ms);
+            let of_arrivals = share(sums.arrived, total.arrived);
+            (of_time.max(of_arrivals), sums.returned_items)
+        });
+    }
+}
+
+impl ValueSums {
+    pub fn add(&mut self, other: &Self) {
+        sum(&mut self.arrived, other.arrived);
+        sum(&mut self.returned_items, other.returned_items);
+        self.attempts.add(&other.attempts);
     }
 }
 
@@ -374,4 +454,38 @@ impl InnerLockSums {
 
 fn sum(total: &mut u64, part: u64) {
     *total = total.saturating_add(part);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unique_values_displace_neither_slow_nor_frequent_ones() {
+        let mut groups = Groups::default();
+        let mut add = |value: &str, arrived, busy_ms| {
+            let attempts = AttemptSums {
+                busy_ms,
+                ..AttemptSums::default()
+            };
+            let part = ValueSums {
+                arrived,
+                attempts,
+                returned_items: 0,
+            };
+            groups.add_item(&[("id".into(), value.into())], &part);
+            assert!(groups.fields["id"].values.len() < MAX_COLLECTED_VALUES);
+        };
+
+        add("slow", 0, 60_000);
+        add("frequent", 500, 0);
+        for number in 0..1_000 {
+            add(&number.to_string(), 1, 10);
+        }
+
+        groups.keep_largest();
+        let values = &groups.fields["id"].values;
+        assert_eq!(values.len(), MAX_VALUES);
+        assert!(values.contains_key("slow") && values.contains_key("frequent"));
+    }
 }

@@ -118,6 +118,36 @@ pub struct QueueDetailFigures {
     pub priorities: Vec<PriorityFigures>,
     /// The locks that the consumers' sessions used during their attempts, the longest time first.
     pub inner_locks: Vec<InnerLockFigures>,
+    /// The items that went back to the queue for the first time. Only claims reveal that.
+    pub returned_items: u64,
+    /// The fields that the queue's setting has named. The list is empty unless the caller may see
+    /// all data of the queue.
+    pub fields: Vec<FieldFigures>,
+}
+
+/// The items of a queue, grouped by one field of their JSON.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct FieldFigures {
+    pub field: String,
+    /// For how much of the range the field was counted.
+    pub recorded_ms: u64,
+    /// The ten values with the largest share of the busy time or of the arrivals, the busiest
+    /// first. Each interval keeps only its own ten, so with more values the figures can be too low.
+    pub values: Vec<ValueFigures>,
+}
+
+/// The items that have one value in a field.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ValueFigures {
+    /// A string, a number, `true`, `false` or `null`, as a text of at most 64 bytes.
+    pub value: String,
+    pub arrived: u64,
+    /// The items that went back to the queue for the first time.
+    pub returned_items: u64,
+    /// The attempts on these items. A queue without claims shows none.
+    pub attempts: AttemptFigures,
 }
 
 /// The attempts of one consumer, across all its sessions.

@@ -23,12 +23,6 @@ fn counts(figures: &QueueFigures) -> [Option<u64>; 5] {
     ]
 }
 
-/// Returns the data of a Curator item.
-fn framed(text: &str) -> String {
-    let length = char::from(text.len() as u8);
-    format!("\0\x01\0\x01\x01\0\0\0{length}{text}\x02")
-}
-
 #[test]
 fn returned_item_waits_once_and_has_two_attempts() {
     let mut run = Simulation::new(Vec::new());

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use super::entry::encode_entry;
 use super::{Entries, StoredSums};
 use crate::sums::stored::encode;
 
@@ -15,8 +16,9 @@ const ENTRY_BYTES: usize = 3;
 
 /// Encodes a column, so that it fits into `room` bytes as far as the limits above allow.
 ///
-/// The queues are ranked by how far they are behind, and then by how busy they are. In that order
-/// they first get their totals, and then their details. What is left out is unknown.
+/// The queues are ranked by how far they are behind, then by how busy they are, and then by whether
+/// a setting names their fields. In that order they first get their totals, and then their details.
+/// What is left out is unknown.
 pub(super) fn encode_fitted(queues: BTreeMap<i64, StoredSums>, room: usize) -> Vec<u8> {
     let mut ranked = Vec::from_iter(queues);
     ranked.sort_by_cached_key(|(_, sums)| {
@@ -24,6 +26,7 @@ pub(super) fn encode_fitted(queues: BTreeMap<i64, StoredSums>, room: usize) -> V
         Reverse((
             sums.behind_ms(),
             items.arrived + items.ended(),
+            sums.fields().next().is_some(),
             sums.max_depth,
         ))
     });
@@ -32,7 +35,7 @@ pub(super) fn encode_fitted(queues: BTreeMap<i64, StoredSums>, room: usize) -> V
     let mut entries = Vec::new();
     for (id, sums) in &mut ranked {
         let details = sums.details.take();
-        let totals = encode(sums);
+        let totals = encode_entry(sums);
         sums.details = details;
 
         if entries.len() >= MIN_QUEUES && used + totals.len() + MIN_DETAIL_BYTES > room {
@@ -45,7 +48,7 @@ pub(super) fn encode_fitted(queues: BTreeMap<i64, StoredSums>, room: usize) -> V
     let mut free = room.saturating_sub(used).max(MIN_DETAIL_BYTES);
     for ((_, bytes), (_, sums)) in entries.iter_mut().zip(&mut ranked) {
         sums.keep_largest();
-        let whole = encode(sums);
+        let whole = encode_entry(sums);
         let Some(rest) = free.checked_sub(whole.len() - bytes.len()) else {
             break;
         };

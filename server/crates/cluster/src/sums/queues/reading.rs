@@ -6,17 +6,18 @@ use rusqlite::Connection;
 use zooscope_model::sums::{Cell, SumsRange};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
-use super::{Entries, StoredSums};
+use super::Entries;
+use super::entry::decode_entry;
 use crate::sums::clients::ClientLabels;
 use crate::sums::levels::HOUR_MS;
 use crate::sums::query::{RangeQuery, Scope};
-use crate::sums::stored::{decode, decode_bytes};
+use crate::sums::stored::decode;
 
 /// A queue, and which of its details the reader may see.
 struct VisibleQueue {
     path: ZnodePath,
     shows_claims: bool,
-    shows_names: bool,
+    shows_data: bool,
 }
 
 /// Fills a range that has its grid.
@@ -43,7 +44,7 @@ pub(in crate::sums) fn read(
                 continue;
             };
 
-            let mut sums: StoredSums = decode_bytes(bytes)?;
+            let mut sums = decode_entry(bytes)?;
             if !queue.shows_claims {
                 sums.hide_claims();
             }
@@ -51,10 +52,13 @@ pub(in crate::sums) fn read(
                 (details.inner_locks).retain(|lock, _| {
                     query.reader.can_see_locks(lock) && query.reader.can_see_children(lock)
                 });
+                if !queue.shows_data {
+                    details.groups.fields.clear();
+                }
             }
             clients.load(database, sums.consumers(), query.reader)?;
 
-            let sums = sums.map_consumers(|id| clients.get(*id, queue.shows_names));
+            let sums = sums.map_consumers(|id| clients.get(*id, queue.shows_data));
             let cells = range.queues.entry(queue.path.clone()).or_default();
             cells.push(Cell { column, sums });
         }
@@ -89,7 +93,7 @@ fn visible_queues(
         let claims = row.get_ref(2)?.as_str_or_null()?.map(ZnodePath::parse);
         let queue = VisibleQueue {
             shows_claims: claims.is_none_or(|it| it.is_ok_and(|it| reader.can_see_children(&it))),
-            shows_names: reader.can_see_all_data(&path),
+            shows_data: reader.can_see_all_data(&path),
             path,
         };
         queues.insert(row.get(0)?, queue);

@@ -8,10 +8,11 @@ use zooscope_model::sums::column_start;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::crowding::encode_fitted;
+use super::entry::decode_entry;
 use super::{Entries, QueueColumn, StoredSums};
 use crate::sums::clients::client_id;
 use crate::sums::levels::{HOUR_MS, Kind, LEVELS, Level};
-use crate::sums::stored::{decode, decode_bytes};
+use crate::sums::stored::decode;
 
 /// An estimate of the space that a row takes beside its sums: its keys, and the unused part of a
 /// page.
@@ -77,7 +78,7 @@ fn add_to_column<'a>(
     let sql = "SELECT sums FROM queue_column WHERE width = ? AND start = ?";
     let saved = (database.prepare_cached(sql)?).query_row([level.width, start], |row| {
         let entries = decode::<Entries<'_>>(row, 0)?.into_iter();
-        (entries.map(|(id, bytes)| Ok((id, decode_bytes(bytes)?)))).collect()
+        (entries.map(|(id, bytes)| Ok((id, decode_entry(bytes)?)))).collect()
     });
 
     let mut queues: Queues = saved.optional()?.unwrap_or_default();

@@ -158,6 +158,27 @@ fn crowd_keeps_all_totals_and_the_details_furthest_behind() {
 }
 
 #[test]
+fn idle_queue_with_fields_keeps_its_details_in_a_crowd() {
+    let idle = |number| {
+        let mut sums = Sums::default();
+        let details = sums.details.get_or_insert_default();
+        details.recorded_ms = 1_000;
+        if number == 999 {
+            details.groups.fields.entry("type".into()).or_default();
+        }
+        (queue(number), sums)
+    };
+
+    let store = Store::new(QueueBudget::new(14));
+    store.save(0, SECOND_MS, (0..1_000).map(idle));
+    let range = store.range(0, SECOND_MS, &Unrestricted);
+    let has_details = |number| queue_figures(&range, &queue(number)).details.is_some();
+
+    assert!(has_details(999));
+    assert!(!(0..999).all(has_details));
+}
+
+#[test]
 fn range_gets_wider_columns_once_narrow_ones_are_gone() {
     let store = Store::new(QueueBudget::new(14));
     let first_minute = || {
