@@ -23,6 +23,7 @@ use crate::learn::released_holders::ReleasedHolder;
 use crate::learn::watch_analysis::{WatchAnalysis, WatchedLock};
 use crate::learn::{
     LockRecord, Observations, Presence, ReturningItem, Scene, StalledWaiter, Timeouts, ZnodeId,
+    has_turns,
 };
 use crate::recognize::catalog::Catalog;
 use crate::recognize::holders::HolderRule;
@@ -304,6 +305,17 @@ impl ClusterState {
     pub fn may_have_standbys(&self, path: &ZnodePath) -> Option<bool> {
         let record = self.observations.locks.get(path)?;
         Some(record.may_be_election() || record.status.kind == LockKind::Election)
+    }
+
+    /// Whether the clients in line at a lock or family are known not to wait for a turn. They hold
+    /// the lock together, or the path has turned out to be an election, a group or a barrier.
+    /// Sharing is learned for a whole family, and outlasts the lock's directory.
+    pub fn has_false_waiters(&self, path: &ZnodePath) -> bool {
+        let observations = &self.observations;
+        match observations.locks.get(path) {
+            Some(record) => !has_turns(record.status.kind) || observations.may_be_shared(path),
+            None => observations.lessons.is_shared(path),
+        }
     }
 
     /// Whether the holders of this lock are expected to release it, so that its waiters are

@@ -53,6 +53,9 @@ struct FollowedLock {
     capacity: Option<u32>,
     /// The session and client of the waiter that is about to become the next holder.
     last_served: Option<(Option<SessionId>, Option<Client>)>,
+    /// Whether the clients in line are known not to wait. They are still followed, because their
+    /// turns count, and because the verdict may change.
+    has_false_waiters: bool,
     /// Whether the contenders must be listed again from the revision.
     is_stale: bool,
 }
@@ -134,7 +137,10 @@ impl LockProfiler {
     /// Adds the clients' hosts to the unfinished turns, because the servers report hosts only now
     /// and then. Linear in the number of those turns.
     pub fn learn_hosts(&mut self, revision: &Revision) {
-        for lock in self.locks.values_mut() {
+        for (path, lock) in &mut self.locks {
+            // The watches in the same report can show that a lock is shared, without any turn.
+            lock.has_false_waiters = revision.has_false_waiters(path);
+
             let waiters = lock.waiters.values_mut();
             let waiters = waiters.map(|waiter| (&mut waiter.client, waiter.session));
             let holders = lock.holders.values_mut();
@@ -276,6 +282,7 @@ impl LockProfiler {
             _ => return,
         };
 
+        let is_false_wait = self.locks.get(lock).is_some_and(|it| it.has_false_waiters);
         let holds = session.and_then(|session| self.holds.get_mut(&session));
         for outer in holds.into_iter().flatten() {
             // The inner turn must have queued after the outer holder did, and its whole wait must
@@ -291,7 +298,7 @@ impl LockProfiler {
             nested.add(&NestedSums {
                 holds: u64::from(nested.holds == 0),
                 turns: 1,
-                waited_ms,
+                waited_ms: if is_false_wait { 0 } else { waited_ms },
             });
         }
     }
@@ -307,6 +314,7 @@ impl LockProfiler {
             has_turns(record.status.kind) && record.detected.rule != HolderRule::Listed
         });
 
+        lock.has_false_waiters = revision.has_false_waiters(path);
         let mut counts = (0, 0);
         if let Some(record) = record {
             let detected = &record.detected;
@@ -499,6 +507,9 @@ impl FollowedLock {
         }
         for holder in self.holders.values_mut() {
             holder.charge(&mut self.sums, self.caused_ms);
+        }
+        if self.has_false_waiters {
+            self.sums.clear_waiting();
         }
 
         let next = LockSums {

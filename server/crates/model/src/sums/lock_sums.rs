@@ -84,6 +84,13 @@ impl TurnSums {
         self.combined(part, u64::saturating_sub)
     }
 
+    fn clear_waiting(&mut self) {
+        self.unknown = self.unknown.saturating_add(self.gave_up);
+        self.gave_up = 0;
+        self.waited_ms = 0;
+        self.caused_ms = 0;
+    }
+
     fn combined(&self, other: &Self, combine: impl Fn(u64, u64) -> u64) -> Self {
         Self {
             acquired: combine(self.acquired, other.acquired),
@@ -178,6 +185,18 @@ impl<C: Ord + Clone> LockSums<C> {
 
     pub fn is_empty(&self) -> bool {
         self.total == TurnSums::default() && self.busy_ms == 0
+    }
+
+    /// Removes the waiting, for a lock whose clients only seemed to wait. The outcome of the turns
+    /// that seemed to give up becomes unknown.
+    pub fn clear_waiting(&mut self) {
+        self.total.clear_waiting();
+        self.waits = Histogram::default();
+        self.sessions.clear();
+        self.clients.retain(|_, own| {
+            own.clear_waiting();
+            *own != TurnSums::default()
+        });
     }
 
     /// Adds `sums` to the total, and to the client's own sums if the client is known.

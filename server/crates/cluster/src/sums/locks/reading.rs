@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
 use rusqlite::{Connection, OptionalExtension as _};
+use zooscope_model::ClusterState;
 use zooscope_model::sums::{Cell, Coverage, Place, SumsRange};
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::access::redact::Reader;
@@ -81,7 +82,11 @@ pub(in crate::sums) fn read(
         place.cells.push(Cell { column, sums });
     }
 
-    for VisiblePlace { place, cells, .. } in places.into_values().flatten() {
+    for VisiblePlace {
+        place, mut cells, ..
+    } in places.into_values().flatten()
+    {
+        clear_false_waiting(&place, &mut cells, query.present);
         if let Place::Lock(path) = &place {
             // The current state decides whether the lock may be an election. If the lock is no
             // longer known, its newest sums decide.
@@ -97,6 +102,22 @@ pub(in crate::sums) fn read(
         range.places.insert(place, cells);
     }
     Ok(())
+}
+
+/// Removes the waiting that was summed before the console knew that those clients do not wait. The
+/// stored sums keep it, so it returns if the verdict is withdrawn.
+fn clear_false_waiting(place: &Place, cells: &mut [Cell], present: &ClusterState) {
+    let has_false_waiters = present.has_false_waiters(place.path());
+    for cell in cells {
+        if has_false_waiters {
+            cell.sums.clear_waiting();
+        }
+        for (inner, nested) in &mut cell.sums.nested {
+            if nested.waited_ms > 0 && present.has_false_waiters(inner) {
+                nested.waited_ms = 0;
+            }
+        }
+    }
 }
 
 impl VisiblePlace {

@@ -559,6 +559,79 @@ fn waiting_is_exact_and_split_by_second() {
     assert_eq!(take_waits(&mut collector), []);
 }
 
+/// Plays ten turns behind the first contender of a hand-written lock, and returns the last
+/// revision. `stay_ms` gives the length of each turn from its number.
+fn play_overtakers(collector: &mut Collector, stay_ms: fn(i64) -> i64) -> Arc<Revision> {
+    let contender = |number: i64| path(&format!("/catalog-lock/lock-r_{number:010}"));
+    let record = |number: i64, at: i64| Record {
+        stat: Stat {
+            czxid: Zxid(number + 1),
+            ephemeral_owner: number,
+            ctime: Timestamp(at),
+            ..Stat::default()
+        },
+        ..Record::default()
+    };
+    let info = ClusterInfo {
+        status: ClusterStatus::Live,
+        ..ClusterInfo::default()
+    };
+
+    let mut revision = Arc::new(Revision::default());
+    let mut publish = |tree: &Tree, at: i64| {
+        revision = Arc::new(revision.next(tree.clone(), info.clone(), Timestamp(at)));
+        collector.update(&revision, Timestamp(at));
+    };
+
+    let mut tree = Tree::default();
+    tree.put(&path("/catalog-lock"), record(0, START));
+    publish(&tree, START);
+    tree.put(&contender(1), record(1, START + 100));
+    publish(&tree, START + 100);
+
+    for number in 2..12 {
+        let at = START + number * 3_000 - 5_000;
+        tree.put(&contender(number), record(number, at));
+        publish(&tree, at);
+        tree.remove(&contender(number));
+        publish(&tree, at + stay_ms(number));
+    }
+    revision
+}
+
+#[test]
+fn shared_turns_add_no_waiting_but_timeouts_do() {
+    // Each result has the waiting of the last turn, and the waiting and give-ups that a reader
+    // gets.
+    let play = |stay_ms: fn(i64) -> i64| {
+        let mut collector = Collector::default();
+        let present = play_overtakers(&mut collector, stay_ms);
+        let columns = collector.take();
+        let late = columns.iter().filter(|it| it.start.0 >= START + 28_000);
+        let late = late.flat_map(|column| &column.locks);
+        let late_ms: u64 = late.map(|(_, sums)| sums.total.waited_ms).sum();
+
+        let store = Store::new();
+        let now = Timestamp(START + 40_000);
+        assert!(store.database.write(|it| save(it, &columns, now)));
+        let query = RangeQuery {
+            from: Timestamp(START),
+            to: now,
+            now,
+            scope: Scope::Locks,
+            reader: &Unrestricted,
+            present: &present,
+        };
+        let read = |database: &Connection| read_range(database, &query);
+        let range = store.database.read(read).unwrap();
+        let figures = profile(&range, Some(&path("/catalog-lock")), 10).figures;
+        (late_ms, figures.waiting_ms, figures.gave_up)
+    };
+
+    assert_eq!(play(|number| number * 200), (0, Some(0), Some(0)));
+    assert_eq!(play(|_| 2_000), (2_000, Some(20_000), Some(10)));
+}
+
 #[test]
 fn outages_and_clock_jumps_are_not_recorded_time() {
     let [_, both, _] = revisions();
