@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::fact::wait_cause::WaitCauseCode;
-use zooscope_protocol::history::contention::ContentionProfile;
+use zooscope_protocol::history::contention::{ContentionProfile, MAY_BE_ELECTION};
 use zooscope_protocol::stream::view::LockList;
 use zooscope_protocol::{Lock, LockFamily, Timestamp, View, ZnodePath};
 
@@ -13,11 +13,12 @@ use crate::panels::profile::Profile;
 use crate::state::{Clock, ClusterState, ViewHandle, use_view, views};
 use crate::text;
 
-/// Returns the name and the total waiting time of each ranked lock and family.
+/// Returns the name and the total waiting time of each ranked lock and family. A possible election
+/// has no weight, because its waiting is part of no total.
 pub(crate) fn lock_weights(profile: &ContentionProfile) -> Vec<(String, u64)> {
     let weights = profile.locks.iter().map(|lock| {
-        let waiting_ms = lock.figures.waiting_ms.unwrap_or_default();
-        (lock.path.to_string(), waiting_ms)
+        let waiting_ms = lock.figures.waiting_ms.filter(|_| !lock.may_be_election);
+        (lock.path.to_string(), waiting_ms.unwrap_or_default())
     });
     weights.collect()
 }
@@ -47,7 +48,16 @@ pub(crate) fn ranked_lines(ranking: &Ranking, profile: Profile) -> Vec<LockLine>
             },
         )
     });
-    lines.collect()
+
+    // A stable order could keep a possible election above a certain lock of the same weight.
+    let mut lines = Vec::from_iter(lines);
+    let elections = profile.with(|profile| {
+        let marked = profile.locks.iter().filter(|it| it.may_be_election);
+        Some(Vec::from_iter(marked.map(|it| it.path.clone())))
+    });
+    let elections = elections.unwrap_or_default();
+    lines.sort_by_key(|line| line.path().is_some_and(|path| elections.contains(path)));
+    lines
 }
 
 /// The current state of the ranked locks that are missing from the page's other subscriptions. Its
@@ -119,7 +129,8 @@ pub(crate) fn share_of(profile: Profile, path: &ZnodePath, shows_waiters: bool) 
     profile.with(|profile| {
         let mut rows = profile.locks.iter().chain(&profile.keys);
         if let Some(row) = rows.find(|row| row.path == *path) {
-            return Some(row.figures.waiting_ms? as f64 / profile.seen_waiting_ms().max(1) as f64);
+            let waiting_ms = row.figures.waiting_ms.filter(|_| !row.may_be_election)?;
+            return Some(waiting_ms as f64 / profile.seen_waiting_ms().max(1) as f64);
         }
 
         // The path has no row, which may mean that nobody waited there, or that its waiting is
@@ -176,6 +187,13 @@ impl Cause {
         let figures = change.map_or(&row.figures, |change| &change.after);
         let gave_up = text::give_up_share(figures).filter(|share| *share >= MIN_GIVE_UP_SHARE);
         let gave_up = gave_up.map(|share| format!("{} gave up", text::share(share)));
+        if row.may_be_election {
+            return Some(Self {
+                headline: MAY_BE_ELECTION.to_owned(),
+                is_notable: true,
+                note: gave_up,
+            });
+        }
         let Some(explanation) = row.explanation else {
             return gave_up.map(|headline| Self {
                 headline,

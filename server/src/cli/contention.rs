@@ -3,8 +3,8 @@
 
 use zooscope_protocol::history::Percentiles;
 use zooscope_protocol::history::contention::{
-    ClientFigures, ContentionProfile, RankedLock, TurnFigures, UNKNOWN_HOLDERS, WaitChange,
-    WaitExplanation,
+    ClientFigures, ContentionProfile, MAY_BE_ELECTION, RankedLock, TurnFigures, UNKNOWN_HOLDERS,
+    WaitChange, WaitExplanation,
 };
 use zooscope_protocol::text::duration::{format_duration, format_short_duration};
 
@@ -120,14 +120,16 @@ fn ranking(profile: &ContentionProfile) -> String {
     let whole = &profile.figures;
     let row = |lock: &RankedLock| {
         let figures = &lock.figures;
+        let counted_ms = figures.waiting_ms.filter(|_| !lock.may_be_election);
+        let cause = lock.explanation.as_ref().map(|it| it.headline.as_str());
         [
             cell(&lock.path),
-            cell(figures.waiting_ms.map(|part| share(part, whole))),
+            cell(counted_ms.map(|part| share(part, whole))),
             cell(figures.waiting.map(average)),
             cell(figures.busy.map(percent)),
             cell(figures.waited.map(|it| format_short_duration(it.p95_ms))),
             cell(figures.gave_up),
-            cell(lock.explanation.as_ref().map(|it| &it.headline)),
+            cell(cause.or(lock.may_be_election.then_some(MAY_BE_ELECTION))),
         ]
     };
 
@@ -220,7 +222,7 @@ fn remarks(profile: &ContentionProfile) -> Vec<String> {
             .map(|it| one_line(it.path.as_str()));
         let paths = Vec::from_iter(paths).join(", ");
         remarks.push(format!(
-            "Not counted, because they may be elections: {paths}"
+            "Not in the total, because they may be elections: {paths}"
         ));
     }
     if profile.is_partial {

@@ -232,8 +232,8 @@ fn follow_parts(
             Vec::from_iter(used.map(|lock| lock.path.clone()))
         });
 
-        // The ranking leaves out locks that may be elections. The profile lists those that have had
-        // waiters, and they count as in use.
+        // The ranking has a possible election only if clients have given up there. The profile
+        // lists all that have had waiters, and they count as in use.
         let elections = profile.with(|it| {
             Some(Vec::from_iter(
                 it.possible_elections.iter().map(|it| it.path.clone()),

@@ -436,13 +436,14 @@ pub struct ContentionMap {
     /// the caller may not see all znodes.
     pub items: Vec<Option<u64>>,
     /// The rows with the most blocked time, the highest first. The limit applies separately to the
-    /// locks that have a `family`.
+    /// locks that have a `family`. Possible elections at which clients have given up come last, and
+    /// have `may_be_election`.
     pub rows: Vec<ContentionRow>,
     /// The sums of locks whose names differ only in numbers or ids, in the same order. The name is
     /// a pattern, such as `/locks/order-*`.
     pub families: Vec<ContentionRow>,
     /// The locks that may be elections, sorted like `rows`. Their waiters may be standbys, so they
-    /// are not counted in any other row or total.
+    /// are not counted in any family or total.
     #[serde(default)]
     pub possible_elections: Vec<ContentionRow>,
     /// The number of rows and families that have waits but are omitted because of the limit.
@@ -493,6 +494,10 @@ pub struct ContentionRow {
     /// If the row is a lock: the pattern of its family. It is set only if the family has more than
     /// 20 locks in the range, in which case the family is shown instead of its locks.
     pub family: Option<ZnodePath>,
+    /// Whether the row is a lock that may be an election. Its waits are then not part of the map's
+    /// `total`.
+    #[serde(default)]
+    pub may_be_election: bool,
     /// The sum of all waits in the range.
     pub blocked_ms: u64,
     /// The sum of all waits in each column.

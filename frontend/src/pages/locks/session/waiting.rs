@@ -32,7 +32,13 @@ pub(super) fn waiting_section(session: Memo<Option<Session>>) -> AnyView {
         })
     });
 
-    let locks = Memo::new(move |_| profile.with(|it| Some(it.locks.clone())));
+    // This table has no room for a mark, so it leaves out possible elections.
+    let locks = Memo::new(move |_| {
+        profile.with(|it| {
+            let certain = it.locks.iter().filter(|lock| !lock.may_be_election);
+            Some(Vec::from_iter(certain.cloned()))
+        })
+    });
     let lacks_holders = Memo::new(move |_| profile.with(|it| Some(it.figures.lacks_holders)));
     let content = move || match (locks.get(), profile.error()) {
         (_, Some(error)) => footnote(error),

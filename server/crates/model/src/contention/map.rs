@@ -53,7 +53,7 @@ pub fn contention_map(
         ..ContentionMap::default()
     };
 
-    let [mut rows, mut families, mut elections] = <[Rows; 3]>::default();
+    let [mut rows, mut families, mut elections, mut with_give_ups] = <[Rows; 4]>::default();
     let mut lock_counts: HashMap<ZnodePath, usize> = HashMap::new();
     let mut has_unnamed_members = false;
 
@@ -96,13 +96,13 @@ pub fn contention_map(
             };
         }
 
-        let rows = if is_election {
-            &mut elections
-        } else {
-            &mut rows
-        };
-        if !is_election || request.by == ContentionBy::Lock {
-            add_values(rows, place, cells, request.by);
+        if !is_election {
+            add_values(&mut rows, place, cells, request.by);
+        } else if request.by == ContentionBy::Lock {
+            add_values(&mut elections, place, cells, request.by);
+            if cells.iter().any(|cell| cell.sums.total.gave_up > 0) {
+                add_values(&mut with_give_ups, place, cells, request.by);
+            }
         }
     }
 
@@ -112,9 +112,7 @@ pub fn contention_map(
     add_rows(&mut map, rows, families, &folded.collect(), request, limit);
     map.members_left_out = map.members_left_out.max(u32::from(has_unnamed_members));
 
-    let (elections, left_out) = top_rows(elections, count, limit);
-    map.possible_elections = elections;
-    map.left_out = map.left_out.saturating_add(left_out);
+    add_elections(&mut map, elections, with_give_ups, limit);
 
     clear_unknown_acquisitions(&mut map, range, request.family.as_ref(), reader);
     map
@@ -217,6 +215,23 @@ fn add_rows(
     }
 }
 
+/// Lists the possible elections. Those at which clients have given up also follow the certain locks
+/// in the map's `rows`, as far as the limit has room.
+fn add_elections(map: &mut ContentionMap, all: Rows, with_give_ups: Rows, limit: usize) {
+    let count = map.total.len();
+    let listed = map.rows.iter().filter(|row| row.family.is_none()).count();
+    let (with_give_ups, _) = top_rows(with_give_ups, count, limit.saturating_sub(listed));
+    let (all, left_out) = top_rows(all, count, limit);
+
+    let marked = |row: ContentionRow| ContentionRow {
+        may_be_election: true,
+        ..row
+    };
+    map.rows.extend(with_give_ups.into_iter().map(marked));
+    map.possible_elections = all.into_iter().map(marked).collect();
+    map.left_out = map.left_out.saturating_add(left_out);
+}
+
 /// Returns the `limit` rows with the most waiting, and the number of omitted rows that also have
 /// waiting.
 fn top_rows(rows: Rows, column_count: usize, limit: usize) -> (Vec<ContentionRow>, u32) {
@@ -236,6 +251,7 @@ fn top_rows(rows: Rows, column_count: usize, limit: usize) -> (Vec<ContentionRow
         let mut row = ContentionRow {
             name,
             family: None,
+            may_be_election: false,
             blocked_ms: total(&values).0,
             columns: vec![0; column_count],
             acquisitions: vec![0; column_count],

@@ -83,10 +83,20 @@ pub fn profile(
         _ => period.single_locks(&wanted),
     };
     let ranked = ranking(&parts, client, limit);
-    let locks = Vec::from_iter(ranked.iter().map(|it| period.row(it, client)));
+    let mut locks = Vec::from_iter(ranked.iter().map(|it| period.row(it, client)));
     let listed_ms: u64 = ranked.iter().map(|it| it.sums.total.waited_ms).sum();
 
-    let mut explanation = (path.filter(|_| !may_be_election)).and_then(|path| period.explain(path));
+    // Standbys rarely give up, so a possible election at which clients do follows the certain
+    // locks.
+    let elections = match is_one_lock {
+        true => Vec::new(),
+        false => period.single_locks(&elections),
+    };
+    let with_give_ups = elections.iter().filter(|it| it.sums.total.gave_up > 0);
+    let with_give_ups = ranking(with_give_ups, client, limit - locks.len());
+    locks.extend(with_give_ups.iter().map(|it| period.row(it, client)));
+
+    let mut explanation = path.and_then(|path| period.explain(path));
     // If the explanation has found a change, its list of clients and the clients in the chart come
     // from the period of that change.
     let change = explanation.as_mut().and_then(|it| it.change.as_mut());
@@ -107,10 +117,6 @@ pub fn profile(
         chart
     });
 
-    let possible_elections = match is_one_lock {
-        true => Vec::new(),
-        false => period.single_locks(&elections),
-    };
     let (clients, other_clients) = clients(&whole.sums, limit);
     ContentionProfile {
         path: path.cloned(),
@@ -129,8 +135,8 @@ pub fn profile(
             true => 0,
             false => whole.sums.total.waited_ms.saturating_sub(listed_ms),
         },
-        possible_elections: (ranking(&possible_elections, client, limit).into_iter())
-            .map(|election| period.unexplained_row(election))
+        possible_elections: (ranking(&elections, client, limit).into_iter())
+            .map(|election| period.row(election, client))
             .collect(),
         clients,
         other_clients,
@@ -232,6 +238,10 @@ impl<'a> Period<'a> {
     }
 
     fn explain(&self, path: &ZnodePath) -> Option<WaitExplanation> {
+        if self.range.possible_elections.contains(path) {
+            return None;
+        }
+
         let grid = self.range.grid;
         let period = (
             grid.start_of(self.columns.start),
@@ -240,24 +250,17 @@ impl<'a> Period<'a> {
         explain_lock(self.past, path, period)
     }
 
-    fn unexplained_row(&self, subject: &Subject<'_>) -> RankedLock {
+    fn row(&self, subject: &Subject<'_>, client: Option<&str>) -> RankedLock {
         let is_one_lock = subject.keys.is_none();
         RankedLock {
             path: subject.path.clone(),
             key_count: subject.keys.as_ref().map(|keys| saturating_u32(keys.len())),
             family: None,
+            may_be_election: self.range.possible_elections.contains(&subject.path),
             figures: (self.range).figures(&subject.sums, self.columns.clone(), is_one_lock),
-            client: None,
-            explanation: None,
-        }
-    }
-
-    fn row(&self, subject: &Subject<'_>, client: Option<&str>) -> RankedLock {
-        RankedLock {
             client: client
                 .and_then(|name| Some(client_figures(name, subject.sums.clients.get(name)?))),
             explanation: self.explain(&subject.path),
-            ..self.unexplained_row(subject)
         }
     }
 
@@ -281,7 +284,7 @@ impl<'a> Period<'a> {
 /// Ranks the locks and families that have contention. A lock whose waiters cannot be seen may still
 /// have some, so it is listed last rather than left out.
 fn ranking<'a, 'b>(
-    subjects: &'a [Subject<'b>],
+    subjects: impl IntoIterator<Item = &'a Subject<'b>>,
     client: Option<&str>,
     limit: usize,
 ) -> Vec<&'a Subject<'b>> {
@@ -295,7 +298,7 @@ fn ranking<'a, 'b>(
         Some((own.caused_ms + own.waited_ms, own.gave_up, own.held_ms)).filter(|it| it.0 + it.1 > 0)
     };
 
-    let mut ranked = Vec::from_iter(subjects.iter().filter(|it| weight(&it.sums).is_some()));
+    let mut ranked = Vec::from_iter(subjects.into_iter().filter(|it| weight(&it.sums).is_some()));
     ranked.sort_by_key(|subject| Reverse(weight(&subject.sums)));
     ranked.truncate(limit);
     ranked

@@ -15,6 +15,9 @@ use crate::{Timestamp, ZnodePath};
 /// The note for figures that have [`TurnFigures::lacks_holders`].
 pub const UNKNOWN_HOLDERS: &str = "The clients that caused the waiting are unknown, because an earlier version recorded a part of this time.";
 
+/// The text that a ranking shows instead of a cause if a lock has [`RankedLock::may_be_election`].
+pub const MAY_BE_ELECTION: &str = "May be an election";
+
 /// How much clients have waited in a time range, and why. The profile covers all locks, one lock,
 /// or one family (sibling locks whose names differ only in a number or an id).
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
@@ -40,7 +43,8 @@ pub struct ContentionProfile {
     /// were recorded, or if no client has waited.
     pub explanation: Option<WaitExplanation>,
     /// The locks and families at which clients have waited or given up, the most waiting first. In
-    /// the profile of a family, these are the family's locks.
+    /// the profile of a family, these are the family's locks. Possible elections at which clients
+    /// have given up come last, and have `may_be_election`.
     pub locks: Vec<RankedLock>,
     /// For each family in `locks`, its individual locks with the most contention.
     pub keys: Vec<RankedLock>,
@@ -77,7 +81,7 @@ pub struct WaitingChart {
     /// The selected bars as a half-open range of indices. Both are 0 if the selection is outside
     /// the range.
     pub selected: Option<(usize, usize)>,
-    /// The waiting at each of the profile's `locks`.
+    /// The waiting at each of the profile's `locks`, except for possible elections.
     pub locks: Vec<Bars>,
     /// The waiting that each client has caused, for the twelve that caused most.
     pub holders: Vec<Bars>,
@@ -198,6 +202,10 @@ pub struct RankedLock {
     pub key_count: Option<u32>,
     /// If this is an individual lock in the profile's `keys`: the pattern of its family.
     pub family: Option<ZnodePath>,
+    /// Whether the lock may be an election. Its figures are then part of no total, and it gets no
+    /// explanation.
+    #[serde(default)]
+    pub may_be_election: bool,
     pub figures: TurnFigures,
     /// The figures of the requested `client` at this lock.
     pub client: Option<ClientFigures>,

@@ -240,6 +240,42 @@ fn possible_election_has_sums_but_counts_for_no_total() {
 }
 
 #[test]
+fn possible_election_with_give_ups_follows_certain_locks() {
+    let store = Store::new();
+    let election = |lock, waited_ms, gave_up| {
+        let (lock, mut sums) = waits(lock, &[(1, waited_ms)]);
+        sums.may_be_election = true;
+        sums.total.gave_up = gave_up;
+        (lock, sums)
+    };
+    let certain = waits("/a", &[(2, 100)]);
+    store.save(
+        0,
+        vec![
+            election("/leader", 900, 0),
+            election("/held", 800, 3),
+            certain,
+        ],
+    );
+
+    let map = store.map(SECOND_MS, ContentionBy::Lock, &Unrestricted);
+    assert_eq!(rows(&map), [("/a", 100), ("/held", 800)]);
+    assert!(!map.rows[0].may_be_election && map.rows[1].may_be_election);
+    assert_eq!((map.total[0], map.others[0]), (100, 0));
+
+    let range = store.range(SECOND_MS, Scope::LocksSinceRecorded, &Unrestricted);
+    let all = profile(&range, None, 10);
+    let locks = all
+        .locks
+        .iter()
+        .map(|it| (it.path.as_str(), it.may_be_election));
+    assert_eq!(Vec::from_iter(locks), [("/a", false), ("/held", true)]);
+    assert_eq!((all.figures.waiting_ms, all.other_locks_ms), (Some(100), 0));
+    assert_eq!(all.possible_elections.len(), 2);
+    assert_eq!(profile(&range, None, 1).locks.len(), 1);
+}
+
+#[test]
 fn selection_filter_and_client_narrow_the_ranking() {
     let store = Store::new();
     store.save(0, vec![waits("/early", &[(1, 900)])]);
