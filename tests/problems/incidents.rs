@@ -425,6 +425,10 @@ async fn assert_metrics_omit_hidden_lock(vic: &ApiClient, bob: &ApiClient) {
         assert!(metrics.contains("path=\"/open/lock\""), "{metrics}");
         assert_eq!(metrics.contains("hidden"), expected, "{metrics}");
 
+        let left_out = 1 + u8::from(expected);
+        let left_out = format!("zooscope_locks_left_out{{cluster=\"test\"}} {left_out}");
+        assert!(metrics.contains(&left_out), "{metrics}");
+
         let count = metrics
             .lines()
             .find(|line| line.starts_with("zooscope_znodes{"));

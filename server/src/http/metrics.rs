@@ -360,6 +360,10 @@ impl ClusterSamples<'_> {
             );
         }
 
+        self.add(
+            Metric::LocksLeftOut,
+            f64::from(statistics.possible_elections),
+        );
         self.add(Metric::Waiters, f64::from(statistics.waiters));
         self.add(
             Metric::LockLongestWaitSeconds,

@@ -8,6 +8,7 @@ use zooscope_protocol::{LockKind, Timestamp};
 use super::Query;
 use super::queues::{all_queues, item_count};
 use crate::judge::findings::contended_locks;
+use crate::learn::has_turns;
 use crate::revision::Revision;
 use crate::saturating_u32;
 
@@ -15,6 +16,8 @@ use crate::saturating_u32;
 pub struct Statistics {
     /// The number of locks of each kind that are `contended`, `held` or `free`.
     pub locks: BTreeMap<(LockKind, &'static str), u32>,
+    /// The number of held locks that may be elections.
+    pub possible_elections: u32,
     /// The number of contenders that wait for a lock, without the candidates of elections.
     pub waiters: u32,
     /// The time at which the longest-waiting contender queued.
@@ -57,6 +60,13 @@ pub fn statistics(revision: &Revision) -> Statistics {
         *locks.entry((lock.kind, state)).or_default() += count;
     }
 
+    let mut possible_elections = 0;
+    for (lock, count) in table.all.totals() {
+        if lock.is_held && lock.may_be_election && has_turns(lock.kind) {
+            possible_elections += count;
+        }
+    }
+
     let contended = || {
         let counts = contended_locks(revision)
             .map(|(path, lock)| (revision.waiter_count(path, lock), lock.counts.waiting_since));
@@ -65,6 +75,7 @@ pub fn statistics(revision: &Revision) -> Statistics {
 
     Statistics {
         locks,
+        possible_elections,
         waiters: contended()
             .map(|(waiter_count, _)| waiter_count)
             .fold(0, u32::saturating_add),

@@ -42,6 +42,8 @@ pub enum Metric {
     Acquisitions,
     /// Attempts to acquire a lock that were given up
     GiveUps,
+    /// Held locks that may be elections, which the totals of waiting and holding leave out
+    LocksLeftOut,
     /// Time that clients have waited for this lock or family
     LockWaitingSeconds,
     /// Time for which this lock was held; for a family, the sum over its locks
@@ -142,6 +144,7 @@ impl Metric {
             Self::OpenIncidents
             | Self::IncidentsLeftOut
             | Self::Deadlocks
+            | Self::LocksLeftOut
             | Self::Waiters
             | Self::LockLongestWaitSeconds
             | Self::WaitingSeconds

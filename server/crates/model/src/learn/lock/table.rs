@@ -71,6 +71,7 @@ pub(crate) struct LockTraits {
     pub(crate) is_held: bool,
     pub(crate) is_left_over: bool,
     pub(crate) has_application: bool,
+    pub(crate) may_be_election: bool,
     /// Whether the lock's acquisitions are counted, so that it has a rate.
     pub(crate) has_meter: bool,
 }
@@ -98,6 +99,7 @@ impl LockTraits {
             is_held: record.is_held(),
             is_left_over: record.status.is_left_over,
             has_application: record.detected.recipe.application.is_some(),
+            may_be_election: record.may_be_election(),
             has_meter: record.track.turns.is_some(),
         }
     }
