@@ -53,7 +53,10 @@ impl ChartTimes {
         }
     }
 
-    pub fn of_change(self, change: &WaitChange) -> String {
+    /// Describes the period of a change. If it began before the chart, the times are as long as a
+    /// chart that reaches back to it would need.
+    pub fn of_change(mut self, change: &WaitChange) -> String {
+        self.range.from = self.range.from.min(change.since);
         self.period(change.since, change.until)
     }
 
@@ -153,6 +156,33 @@ pub fn slow_sentences(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn change_long_before_the_chart_gets_its_date() {
+        let now = 3 * DAY_MS;
+        let times = ChartTimes {
+            range: TimeRange {
+                from: Timestamp(now - 300_000),
+                to: Timestamp(now),
+            },
+            is_present: true,
+            offset_minutes: 0,
+        };
+        let period = |age_ms: i64| {
+            times.of_change(&WaitChange {
+                since: Timestamp(now - age_ms),
+                until: None,
+                before: TurnFigures::default(),
+                after: TurnFigures::default(),
+                clients: Vec::new(),
+            })
+        };
+
+        assert_eq!(
+            [60_000, 3_600_000, 48 * 3_600_000].map(period),
+            ["since 23:59:00", "since 23:00", "since 01-02 00:00"]
+        );
+    }
 
     #[test]
     fn share_is_never_rounded_to_all_or_nothing() {

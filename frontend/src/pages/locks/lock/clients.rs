@@ -2,7 +2,9 @@
 //! client its holds and the waiting that it caused and suffered.
 
 use leptos::prelude::*;
-use zooscope_protocol::history::contention::{ClientFigures, ContentionProfile, TurnFigures};
+use zooscope_protocol::history::contention::{
+    ClientFigures, ContentionProfile, TurnFigures, WaitChange,
+};
 
 use super::head::present_line;
 use crate::components::{dynamic, keyed_rows, latest, percent, text_of, time_shapes, when};
@@ -10,7 +12,7 @@ use crate::format::{escape_invisible, format_latency, or_unknown};
 use crate::lists::{OTHERS_CLASS, Ranking};
 use crate::pages::locks::explanation::SlowStory;
 use crate::pages::locks::waiting::{
-    bar_note, change_of, comparison, lacks_holders, waiting_chart, waiting_notes, with_others,
+    bar_note, comparison, lacks_holders, waiting_chart, waiting_notes, with_others,
 };
 use crate::panels::lanes::{LockState, range_control};
 use crate::panels::profile::Profile;
@@ -23,15 +25,17 @@ use crate::timeline::{Layer, bar_axis, value_bars};
 const MAX_CLIENTS: usize = 12;
 const BLAMED_CLASS: &str = "series-blamed";
 
-/// Returns the figures of the clients and the totals of the same time. If the profile has found a
-/// change in the amount of waiting, they cover only the time since that change. Otherwise they
-/// cover the whole range.
+/// Returns the profile's change in the amount of waiting, if it began within the range. The figures
+/// of an earlier change cover more time than its clients, so they cannot give the clients' shares.
+fn change_in_range(profile: &ContentionProfile) -> Option<&WaitChange> {
+    let change = profile.explanation.as_ref()?.change.as_ref()?;
+    (change.since >= profile.from).then_some(change)
+}
+
+/// Returns the figures of the clients and the totals of the same time. They cover the change that
+/// began within the range, or else the whole range.
 fn clients(profile: &ContentionProfile) -> (&[ClientFigures], &TurnFigures) {
-    match profile
-        .explanation
-        .as_ref()
-        .and_then(|it| it.change.as_ref())
-    {
+    match change_in_range(profile) {
         Some(change) => (&change.clients, &change.after),
         None => (&profile.clients, &profile.figures),
     }
@@ -120,9 +124,12 @@ pub(super) fn clients_panel(
             format_latency(holders.longest_ms.get())
         )
     };
-    let client_title = move || match change_of(profile).zip(profile.times()) {
-        Some((change, times)) => format!("Client, {}", times.of_change(&change)),
-        None => "Client".to_owned(),
+    let client_title = move || {
+        let change = profile.with(|it| change_in_range(it).cloned());
+        match change.zip(profile.times()) {
+            Some((change, times)) => format!("Client, {}", times.of_change(&change)),
+            None => "Client".to_owned(),
+        }
     };
     let table = move || {
         view! {
@@ -214,7 +221,7 @@ fn client_row(holders: Holders, name: String) -> AnyView {
         Vec::from_iter(bars)
     };
     let change_line = move || {
-        let since = change_of(profile)?.since;
+        let since = profile.with(|it| Some(change_in_range(it)?.since))?;
         let left = profile.with_chart(|chart| Some(bar_axis(chart).position(since)))?;
         Some(view! { <span class="plot-line event" style:left=percent(left)></span> })
     };

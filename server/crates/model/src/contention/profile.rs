@@ -98,13 +98,14 @@ pub fn profile(
 
     let mut explanation = path.and_then(|path| period.explain(path));
     // If the explanation has found a change, its list of clients and the clients in the chart come
-    // from the period of that change.
+    // from the part of that change that the range shows.
     let change = explanation.as_mut().and_then(|it| it.change.as_mut());
     let changed = change.map(|change| {
         let sums = SumsRange::sum(&whole.cells, &changed_columns(range, change));
         change.clients = clients(&sums, limit).0;
         sums
     });
+    let changed = changed.filter(|sums| !sums.is_empty());
 
     let chart = request.chart.then(|| {
         let mut chart = chart.draw(
@@ -162,6 +163,8 @@ fn matches(place: &Place, cells: &[Cell], text: &str) -> bool {
         })
 }
 
+/// Returns the columns of `range` that lie within a change. The change may begin before the range,
+/// and may even end before it.
 fn changed_columns(range: &SumsRange, change: &WaitChange) -> Range<usize> {
     let until = change.until.unwrap_or(range.grid.end());
     range.grid.columns_in((change.since, until))
@@ -335,5 +338,36 @@ fn client_figures(name: &str, sums: &TurnSums) -> ClientFigures {
         typical_hold_ms: sums.typical_hold_ms(),
         waited_ms: sums.waited_ms,
         caused_ms: sums.caused_ms,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zooscope_protocol::Timestamp;
+
+    use super::*;
+    use crate::sums::Grid;
+
+    #[test]
+    fn change_is_cut_to_the_shown_range() {
+        let range = SumsRange {
+            grid: Grid::enclosing((Timestamp(60_000), Timestamp(70_000)), 1_000),
+            ..SumsRange::default()
+        };
+        let columns = |since, until: Option<i64>| {
+            let change = WaitChange {
+                since: Timestamp(since),
+                until: until.map(Timestamp),
+                before: TurnFigures::default(),
+                after: TurnFigures::default(),
+                clients: Vec::new(),
+            };
+            changed_columns(&range, &change)
+        };
+
+        assert_eq!(columns(63_000, None), 3..10);
+        assert_eq!(columns(5_000, None), 0..10);
+        assert_eq!(columns(5_000, Some(64_000)), 0..4);
+        assert!(columns(5_000, Some(30_000)).is_empty());
     }
 }

@@ -264,7 +264,8 @@ pub struct WaitChange {
     pub before: TurnFigures,
     /// The figures from `since` to `until`.
     pub after: TurnFigures,
-    /// The clients during this period, in the same form as in the profile. Empty if the explanation
-    /// belongs to an entry in the profile's ranking of locks.
+    /// The clients during the part of this period that lies in the requested range, in the same
+    /// form as in the profile. Empty if the explanation belongs to an entry in the profile's
+    /// ranking of locks.
     pub clients: Vec<ClientFigures>,
 }
