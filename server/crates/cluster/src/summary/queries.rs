@@ -31,7 +31,9 @@ impl Summary {
         range.gaps.extend(match scope {
             // The gaps of one path would reveal that its subtree was left out.
             Scope::Lock(path) if reader.can_see(path) => self.recorder.gaps_of(path, from, to),
-            Scope::Queue(path) if reader.can_see_children(path) => {
+            Scope::Queue(path) | Scope::QueuesSinceRecorded([path])
+                if reader.can_see_children(path) =>
+            {
                 self.recorder.gaps_of(path, from, to)
             }
             _ => self.recorder.gaps(from, to),

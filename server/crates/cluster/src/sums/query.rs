@@ -30,13 +30,36 @@ pub enum Scope<'a> {
     Family(&'a ZnodePath),
     Queues,
     Queue(&'a ZnodePath),
+    /// These queues, from the first column that was recorded.
+    QueuesSinceRecorded(&'a [ZnodePath]),
+    /// All queues, from the first column that was recorded. Each queue gets only one cell, which
+    /// has the totals of the range without details, and stands in the queue's last column.
+    QueueTotals,
 }
 
-impl Scope<'_> {
+impl<'a> Scope<'a> {
     pub(super) fn kind(self) -> Kind {
         match self {
             Self::Locks | Self::LocksSinceRecorded | Self::Lock(_) | Self::Family(_) => Kind::Locks,
-            Self::Queues | Self::Queue(_) => Kind::Queues,
+            Self::Queues | Self::Queue(_) | Self::QueuesSinceRecorded(_) | Self::QueueTotals => {
+                Kind::Queues
+            }
+        }
+    }
+
+    pub(super) fn is_since_recorded(self) -> bool {
+        matches!(
+            self,
+            Self::LocksSinceRecorded | Self::QueuesSinceRecorded(_) | Self::QueueTotals
+        )
+    }
+
+    /// Returns the queues that the scope names, or `None` if it names no particular ones.
+    pub(super) fn queues(self) -> Option<&'a [ZnodePath]> {
+        match self {
+            Self::Queue(path) => Some(std::slice::from_ref(path)),
+            Self::QueuesSinceRecorded(paths) => Some(paths),
+            _ => None,
         }
     }
 }

@@ -10,7 +10,7 @@ use zooscope_protocol::history::RecordingGap;
 
 use super::clients::ClientLabels;
 use super::levels::{HOUR_MS, Kind, LEVELS, Level};
-use super::query::{RangeQuery, Scope};
+use super::query::RangeQuery;
 use super::{MAX_RANGE_MS, locks, queues};
 use crate::database::KEEP_MS;
 
@@ -42,7 +42,7 @@ pub(super) fn read_range(
 fn choose_grid(database: &Connection, query: &RangeQuery<'_>) -> rusqlite::Result<Grid> {
     let kind = query.scope.kind();
     let now = query.now.0;
-    let first_column = |width: i64, since: i64| {
+    let first_column = |kind: Kind, width: i64, since: i64| {
         let sql = match kind {
             Kind::Locks => "SELECT min(start) FROM coverage WHERE width = ? AND start >= ?",
             Kind::Queues => "SELECT min(start) FROM queue_column WHERE width = ? AND start >= ?",
@@ -58,14 +58,21 @@ fn choose_grid(database: &Connection, query: &RangeQuery<'_>) -> rusqlite::Resul
 
     // A range reaches back for the usual time, or as far as there are sums.
     let to = query.to.0.min(now).max(0);
-    let first = first_column(HOUR_MS, to - MAX_RANGE_MS)?;
+    let first = first_column(kind, HOUR_MS, to - MAX_RANGE_MS)?;
     let oldest = first.unwrap_or(now).min(now - KEEP_MS);
     let mut from = query.from.0.max(oldest).min(to);
 
-    if let Scope::LocksSinceRecorded = query.scope {
+    if query.scope.is_since_recorded() {
         // Each narrower level refines the start, provided that it reaches back that far.
         for level in LEVELS.iter().rev() {
-            let first = first_column(level.width, level.start_of(Timestamp(from)))?;
+            let since = level.start_of(Timestamp(from));
+            let mut first = first_column(Kind::Locks, level.width, since)?;
+            if kind == Kind::Queues {
+                // The columns of queues alone would reveal when a hidden queue first appeared.
+                let of_queues = first_column(kind, level.width, since)?;
+                first = first.into_iter().chain(of_queues).min();
+            }
+
             if reaches(level, from)? {
                 from = first.filter(|it| *it < to).map_or(from, |it| it.max(from));
             }

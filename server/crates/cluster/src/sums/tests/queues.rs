@@ -47,11 +47,15 @@ impl Store {
 
     /// Reads all queues from `from` until the present, which is `to`.
     fn range(&self, from: i64, to: i64, reader: &dyn Reader) -> SumsRange {
+        self.read(from, to, Scope::Queues, reader)
+    }
+
+    fn read(&self, from: i64, to: i64, scope: Scope<'_>, reader: &dyn Reader) -> SumsRange {
         let query = RangeQuery {
             from: Timestamp(START + from),
             to: Timestamp(START + to),
             now: Timestamp(START + to),
-            scope: Scope::Queues,
+            scope,
             reader,
             present: &ClusterState::default(),
         };
@@ -200,6 +204,31 @@ fn range_gets_wider_columns_once_narrow_ones_are_gone() {
 
     store.save(2 * KEEP_MS, SECOND_MS, [busy(1, SECOND_MS)]);
     assert_eq!(first_minute().1, None);
+}
+
+#[test]
+fn short_history_has_narrow_columns_and_equal_totals() {
+    let store = Store::new(QueueBudget::new(14));
+    for second in 0..3 {
+        let queues = (0..3).map(|it| busy(it, SECOND_MS));
+        store.save(second * SECOND_MS, SECOND_MS, queues);
+    }
+    let reader = Rules("/tenants/2", "/x");
+    let paths = [queue(1), queue(2)];
+    let read = |scope| store.read(-HOUR_MS, 3 * SECOND_MS, scope, &reader);
+
+    let chosen = read(Scope::QueuesSinceRecorded(&paths));
+    assert_eq!((chosen.grid.column_ms, chosen.grid.count), (1_000, 3));
+    assert_eq!(Vec::from_iter(chosen.queues.keys()), [&queue(1)]);
+
+    let totals = read(Scope::QueueTotals);
+    assert_eq!(Vec::from_iter(totals.queues.keys()), [&queue(0), &queue(1)]);
+    let columns = totals.queue_cells(&queue(1)).iter().map(|it| it.column);
+    assert_eq!(Vec::from_iter(columns), [2]);
+
+    let mut expected = queue_figures(&chosen, &queue(1));
+    assert!(expected.details.take().is_some());
+    assert_eq!(queue_figures(&totals, &queue(1)), expected);
 }
 
 mod heavy {
