@@ -81,6 +81,7 @@ const VIEWER_GET_ROUTES: &[&str] = &[
     "/api/v1/clusters/{cluster}/history/profile",
     "/api/v1/clusters/{cluster}/history/family",
     "/api/v1/clusters/{cluster}/history/queue",
+    "/api/v1/clusters/{cluster}/history/backlog",
     "/api/v1/clusters/{cluster}/history/items",
     "/api/v1/clusters/{cluster}/history/waits",
     "/api/v1/clusters/{cluster}/files",

@@ -181,6 +181,8 @@ async fn assert_routes_leak_nothing(vic: &ApiClient, bob: &ApiClient, kazoo: &Pe
         "/clusters/test/history/changes",
         "/clusters/test/history/family?path=/masked/queue",
         "/clusters/test/history/queue?path=/masked/queue",
+        "/clusters/test/history/backlog",
+        "/clusters/test/history/backlog?path=/masked/queue",
         "/clusters/test/history/items?path=/masked/queue",
         "/clusters/test/history/waits?path=/masked/queue",
         "/clusters/test/node?path=/masked/data",

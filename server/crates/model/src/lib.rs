@@ -1,5 +1,6 @@
 #![cfg_attr(doc, doc = include_str!("../README.md"))]
 
+pub mod backlog;
 pub mod contention;
 mod data;
 pub mod explanation;

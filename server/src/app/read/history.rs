@@ -1,9 +1,10 @@
 //! Answers requests about the recorded past: its period, the changes of locks, their timelines and
-//! statistics, the charts and items of queues, and the contention map.
+//! statistics, the charts, items and backlogs of queues, and the contention map.
 
 use std::sync::Arc;
 
 use zooscope_cluster::{ChangesQuery, ItemsQuery, Scope};
+use zooscope_model::backlog::{self, Listing};
 use zooscope_model::contention::{
     contention_map, detail_start, family_statistics, is_wide, profile, widen_timeline,
 };
@@ -12,12 +13,14 @@ use zooscope_model::family_pattern;
 use zooscope_model::sums::{SumsRange, queue_figures, queue_history, widen_waits};
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::request::{
-    ContentionProfileRequest, ContentionRequest, FamilyStatisticsRequest, HistoryStepRequest,
-    HistorySummary, HistorySummaryRequest, ItemWaitsRequest, LeftItemsRequest, LoadHistoryRequest,
-    LockTimelineRequest, NearbyChangesRequest, QueueHistoryRequest, RecordedPeriodRequest,
+    BacklogProfileRequest, ContentionProfileRequest, ContentionRequest, FamilyStatisticsRequest,
+    HistoryStepRequest, HistorySummary, HistorySummaryRequest, ItemWaitsRequest, LeftItemsRequest,
+    LoadHistoryRequest, LockTimelineRequest, NearbyChangesRequest, QueueHistoryRequest,
+    RecordedPeriodRequest,
 };
 use zooscope_protocol::cluster::ensemble::{LoadHistory, MarkKind, Metric};
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::history::backlog::BacklogProfile;
 use zooscope_protocol::history::contention::ContentionProfile;
 use zooscope_protocol::history::item_history::{ItemWaits, LeftItems};
 use zooscope_protocol::history::queue::QueueHistory;
@@ -28,10 +31,10 @@ use zooscope_protocol::history::{
 use zooscope_protocol::stream::view::{
     IsLockQuery, ItemStart, MemberQuery, ProblemFilter, QueueQuery,
 };
-use zooscope_protocol::{Queue, Refusal, Timestamp, ZnodePath};
+use zooscope_protocol::{Queue, QueueKind, Refusal, Timestamp, ZnodePath};
 
 use super::{Read, Source, check_limit, in_background, internal_error};
-use crate::access::visibility::{Visibility, VisibleRevisions};
+use crate::access::visibility::{Visibility, VisibleRevision, VisibleRevisions};
 
 const DEFAULT_RANGE_MS: i64 = 60 * 60 * 1_000;
 
@@ -149,7 +152,7 @@ impl Read for LockTimelineRequest {
 
         // An error in the sums is ignored, because the timeline of a narrow range can be shown
         // without them.
-        let is_present_queue = present_queue(&source, &lock).is_some();
+        let is_present_queue = present_queue(&source.visible.revision(), &lock).is_some();
         let path = lock.clone();
         let sums = with_sums(&source, move |read| match is_present_queue {
             true => read((from, to), Scope::Queue(&path)),
@@ -374,6 +377,30 @@ impl Read for ContentionProfileRequest {
     }
 }
 
+impl Read for BacklogProfileRequest {
+    async fn answer(self, source: Source) -> Result<BacklogProfile, Refusal> {
+        let limit = check_limit(self.limit, 50)?;
+        let times = time_range(&source, self.from, self.to)?;
+        let revision = source.visible.revision();
+
+        let answer = with_sums(&source, move |read| {
+            let listing = match self.path {
+                Some(path) => Listing::only(path),
+                None => Listing::furthest_behind(&read(times, Scope::QueueTotals)?, limit),
+            };
+            let scope = Scope::QueuesSinceRecorded(&listing.paths);
+            let sums = read(times, scope)?;
+            let earlier = |times| read(times, scope).ok();
+
+            let past = Past::new(&sums, &earlier);
+            Ok(backlog::profile(&past, &listing, |path| {
+                present_queue(&revision, path).is_some_and(|it| it.kind == QueueKind::Delay)
+            }))
+        });
+        answer.await
+    }
+}
+
 /// Reads the sums of a time range, as far as the caller may see them.
 type ReadSums<'a> = &'a dyn Fn((Timestamp, Timestamp), Scope<'_>) -> Result<SumsRange, Refusal>;
 
@@ -401,20 +428,21 @@ fn has_all_attempts(sums: &SumsRange, queue: &ZnodePath) -> bool {
     details.is_some_and(|details| details.recorded_ms >= figures.recorded_ms)
 }
 
-fn present_queue(source: &Source, path: &ZnodePath) -> Option<Box<Queue>> {
+fn present_queue(revision: &VisibleRevision, path: &ZnodePath) -> Option<Box<Queue>> {
     let query = QueueQuery {
         path,
         start: ItemStart::Index(0),
         limit: 0,
     };
-    source.visible.revision().get(&query).queue
+    revision.get(&query).queue
 }
 
 /// Returns whether the items of a queue may be shown. They are not shown for the queue of a known
 /// application, nor if some may be hidden, because the counts include all items.
 fn shows_items(source: &Source, queue: &ZnodePath) -> bool {
     source.visible.visibility.can_see_children(queue)
-        && present_queue(source, queue).is_none_or(|queue| queue.application.is_none())
+        && present_queue(&source.visible.revision(), queue)
+            .is_none_or(|queue| queue.application.is_none())
 }
 
 fn time_range(

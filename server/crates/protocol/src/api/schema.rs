@@ -30,6 +30,7 @@ use crate::cluster::files::{Certainty, ChangePage, Deletion, FilesActivity, File
 use crate::cluster::memory::{AcceptedPatterns, Oversize};
 use crate::cluster::startup::StartCheck;
 use crate::finding::Explanation;
+use crate::history::backlog::BacklogProfile;
 use crate::history::contention::ContentionProfile;
 use crate::history::item_history::{ItemWaits, LeftItems};
 use crate::history::problem::{DismissRequest, ProblemDetail, ProblemList};
@@ -87,6 +88,7 @@ schemas! {
     ApplicationsRequest,
     AuditActionRequest,
     AuditRequest,
+    BacklogProfileRequest,
     ChangeContentRequest,
     ChildrenRequest,
     ClientHostsRequest,
@@ -159,6 +161,7 @@ schemas! {
     ApprovalRequired,
     AuditAction,
     AuditPage,
+    BacklogProfile,
     Certainty,
     ChangeContent,
     ChangePage,

@@ -2,8 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::access::redact::{Reader, Redact};
 use crate::fact::Statement;
 use crate::fact::backlog_cause::{BacklogCause, BacklogCauseCode};
+use crate::history::RecordingGap;
+use crate::history::queue::QueueFigures;
 use crate::{Timestamp, ZnodePath};
 
 /// The note for a queue whose recipe has no claims.
@@ -97,5 +100,72 @@ impl QueueNeeds {
     /// Returns the smallest number of consumers that would keep up.
     pub fn enough_consumers(&self) -> u32 {
         (self.consumers_needed as u32).saturating_add(1)
+    }
+}
+
+/// How far queues were behind in a time range, and why. The profile covers all queues, or one.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct BacklogProfile {
+    /// The requested queue. `None` for all queues.
+    pub path: Option<ZnodePath>,
+    /// The start of the range. The console stores totals for fixed intervals, so the requested
+    /// range is widened to whole intervals. It begins with the first interval that was recorded.
+    pub from: Timestamp,
+    /// The end of the range, which is never in the future.
+    pub to: Timestamp,
+    /// The queues in which items have waited, the furthest behind first. Those with items whose
+    /// waits are unknown come last. With a `path`, the list has that queue, or is empty if no queue
+    /// was recorded there.
+    pub queues: Vec<RankedQueue>,
+    /// The number of queues that are not listed, because they are beyond the limit or no item has
+    /// waited in them.
+    pub other_queues: u32,
+    /// The gaps in the range. Averages leave them out.
+    pub gaps: Vec<RecordingGap>,
+}
+
+/// One queue in a [`BacklogProfile`].
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct RankedQueue {
+    pub path: ZnodePath,
+    /// The mean wait of an item in the range, including the items that still wait. By Little's law,
+    /// it is the sum of all waiting divided by the finished items. It is never more than the age of
+    /// the oldest item. `None` if the waits are unknown, as in the backlog of an application.
+    pub behind_ms: Option<u64>,
+    /// The number of items that are due and not taken at the end of the range. For a delay queue,
+    /// it is the average of the last interval. `None` if it is unknown.
+    pub waiting: Option<u32>,
+    /// Whether consumers claim their items. Otherwise the console cannot see the consumers.
+    pub has_claims: bool,
+    /// The totals of the range. They have `details` only if the request has a `path`.
+    pub figures: QueueFigures,
+    /// `None` if the queue is not behind, and its load has not risen.
+    pub explanation: Option<BacklogExplanation>,
+    /// `None` without claims, with too few attempts, or if a lock or the listing is a cause.
+    pub needs: Option<QueueNeeds>,
+}
+
+/// Hidden queues and claims were left out before anything was ranked or counted.
+impl Redact for BacklogProfile {
+    fn redact(&mut self, reader: &dyn Reader) {
+        for queue in &mut self.queues {
+            queue.explanation.redact(reader);
+        }
+        self.gaps.redact(reader);
+    }
+}
+
+impl Redact for BacklogExplanation {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.causes.redact(reader);
+        self.lock.take_if(|lock| !reader.can_see_locks(lock));
+
+        // The headline repeats the names and values of the main cause.
+        #[cfg(feature = "facts")]
+        if let Some(main) = self.causes.first().and_then(Statement::fact) {
+            self.headline = main.headline();
+        }
     }
 }

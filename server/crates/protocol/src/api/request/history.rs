@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::Request;
 use crate::access::redact::{Reader, Redact, nothing_to_redact};
 use crate::cluster::ensemble::{EnsembleMark, LoadHistory};
+use crate::history::backlog::BacklogProfile;
 use crate::history::contention::ContentionProfile;
 use crate::history::item_history::{ItemWaits, LeftItems};
 use crate::history::problem::ProblemRow;
@@ -270,6 +271,26 @@ pub struct ContentionProfileRequest {
 impl Request for ContentionProfileRequest {
     const PATH: &str = "/clusters/{cluster}/history/profile";
     type Answer = ContentionProfile;
+}
+
+/// Which queues are furthest behind in a time range, why, and what they need to catch up.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct BacklogProfileRequest {
+    /// The path of a queue. The default is all queues.
+    pub path: Option<ZnodePath>,
+    /// The start of the time range. The default is one hour before `to`.
+    pub from: Option<Timestamp>,
+    /// The end of the time range. The default is now.
+    pub to: Option<Timestamp>,
+    /// The maximum number of queues, 1 to 10,000. The default is 50.
+    pub limit: Option<u32>,
+}
+
+impl Request for BacklogProfileRequest {
+    const PATH: &str = "/clusters/{cluster}/history/backlog";
+    type Answer = BacklogProfile;
 }
 
 nothing_to_redact!(HistoryStep);
