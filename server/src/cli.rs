@@ -2,6 +2,7 @@
 
 mod actions;
 pub(crate) mod audit;
+mod backlog;
 pub(crate) mod browser;
 mod changes;
 mod client;
@@ -9,6 +10,7 @@ mod completeness;
 mod contention;
 mod edits;
 mod ensemble;
+mod figures;
 mod files;
 mod folder;
 pub(crate) mod help;
@@ -251,15 +253,34 @@ pub(crate) enum ViewCommand {
         /// The path of a lock, or the pattern of a family. Default: all locks.
         #[arg(value_parser = LockArgument::parse)]
         path: Option<LockArgument>,
-        /// How far back, up to 14d. Default: 1h, or all of the files.
-        #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
-        since: Option<Duration>,
-        /// The maximum number of locks, and of clients.
-        #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=10_000))]
-        limit: u32,
         #[command(flatten)]
-        flags: ViewFlags,
+        flags: RankingFlags,
     },
+    /// Rank the queues by their wait, or explain why one is behind.
+    ///
+    /// BEHIND is the mean wait of an item, including the items that still wait. With a path, it
+    /// also lists the consumers, and says how many would keep up. Needs a running console or
+    /// --from.
+    #[command(mut_args(hide_direct_flags))]
+    Backlog {
+        /// The path of a queue. Default: all queues.
+        #[arg(value_parser = LockArgument::parse)]
+        path: Option<LockArgument>,
+        #[command(flatten)]
+        flags: RankingFlags,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RankingFlags {
+    /// How far back, up to 14d. Default: 1h, or all of the files.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    since: Option<Duration>,
+    /// The maximum number of rows in each list.
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    limit: u32,
+    #[command(flatten)]
+    view: ViewFlags,
 }
 
 fn severity_parser() -> impl TypedValueParser<Value = Severity> {
@@ -429,7 +450,9 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         // Problems need the whole history, because a queue stalls over minutes and thresholds
         // depend on the usual behaviour.
         ViewCommand::Problems { flags, .. } => (flags, Lookback::All),
-        ViewCommand::Contention { flags, .. } => (flags, Lookback::Contention),
+        ViewCommand::Contention { flags, .. } | ViewCommand::Backlog { flags, .. } => {
+            (&flags.view, Lookback::Sums)
+        }
         ViewCommand::Tree { root, .. } | ViewCommand::Ls(root) => (&root.flags, Lookback::None),
         ViewCommand::Get(znode) | ViewCommand::Stat(znode) => (&znode.flags, Lookback::None),
         ViewCommand::Who(lock) => (&lock.flags, Lookback::Recent),
@@ -447,7 +470,9 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
             flags.files.check_at_has_files()?;
             matches!(
                 other,
-                ViewCommand::History { .. } | ViewCommand::Contention { .. }
+                ViewCommand::History { .. }
+                    | ViewCommand::Contention { .. }
+                    | ViewCommand::Backlog { .. }
             )
         }
     };

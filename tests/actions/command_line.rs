@@ -146,6 +146,7 @@ async fn ambiguous_unit_is_refused_by_each_flag() {
     for command in [
         "history /l --since 30M",
         "contention --since 1h30M",
+        "backlog --since 1h30M",
         "who /l --at 30M",
         "create /a --ttl 5M",
         "mute /l --for 5M",

@@ -1,5 +1,6 @@
 //! Tests the sums of queues on a real server: live, after a restart, and from its data directory.
 
+use harness::console::run_command;
 use harness::history::wait_for_recording;
 use harness::queue_fixture::{create_items, dead_letter_action};
 use harness::zookeeper::{
@@ -7,6 +8,7 @@ use harness::zookeeper::{
 };
 use harness::{Console, Fixture, TIMEOUT, eventually};
 use zookeeper_client::Client;
+use zooscope_protocol::history::backlog::BacklogProfile;
 use zooscope_protocol::history::queue::{QueueFigures, QueueHistory};
 
 fn url(cluster: &str, queue: &str) -> String {
@@ -52,6 +54,31 @@ async fn wait_for_claims(console: &Console, count: u32) {
     .await;
 }
 
+/// Runs `zooscope backlog`, and asserts its exit code and the phrases in its output.
+async fn expect_backlog(console: &Console, arguments: &[&str], code: i32, phrases: &[&str]) {
+    let url = console.url("");
+    let arguments = [&["backlog", "--url", &url][..], arguments].concat();
+    let (exit_code, text) = run_command(&arguments).await;
+
+    let words = Vec::from_iter(text.split_whitespace()).join(" ");
+    assert_eq!(exit_code, Some(code), "{text}");
+    assert!(phrases.iter().all(|it| words.contains(it)), "{text}");
+}
+
+/// Asserts that one item waits in `/jobs`, and that its dead letter is not behind.
+fn assert_backlog(profile: &BacklogProfile) {
+    let rows = profile.queues.iter();
+    let rows = rows.map(|it| (it.path.as_str(), it.waiting, it.figures.finished));
+    assert_eq!(
+        Vec::from_iter(rows),
+        [("/jobs", Some(1), Some(4))],
+        "{profile:?}"
+    );
+
+    let queue = &profile.queues[0];
+    assert!(queue.has_claims && queue.behind_ms > Some(0), "{profile:?}");
+}
+
 #[tokio::test]
 async fn figures_are_equal_live_after_a_restart_and_from_files() {
     let mut fixture = Fixture::start().await;
@@ -82,6 +109,18 @@ async fn figures_are_equal_live_after_a_restart_and_from_files() {
     assert_eq!((live.removed, live.unknown_ends), (Some(1), Some(0)));
     assert_eq!(live.details.as_ref().unwrap().consumers[0].name, "worker-a");
 
+    assert_backlog(&console.get_json("/clusters/test/history/backlog").await);
+    expect_backlog(console, &["--since", "1h"], 0, &["BEHIND", "/jobs"]).await;
+    expect_backlog(
+        console,
+        &["/jobs"],
+        0,
+        &["One item was still waiting", "worker-a"],
+    )
+    .await;
+    expect_backlog(console, &["/none"], 0, &["recorded no queue at /none"]).await;
+    expect_backlog(console, &["jobs"], 2, &["did you mean /jobs"]).await;
+
     console.stop().await;
     console.restart().await;
     console.wait_until_live(TIMEOUT).await;
@@ -94,7 +133,8 @@ async fn figures_are_equal_live_after_a_restart_and_from_files() {
 
     // The sums of the files end with their last transaction.
     put(&client, "/later", b"").await;
-    let files = Console::open_files(&[&fixture.zookeeper.directory().join("data")]).await;
+    let data = fixture.zookeeper.directory().join("data");
+    let files = Console::open_files(&[&data]).await;
     let replayed: QueueHistory = files.get_json(&url("files", "/jobs")).await;
     assert_eq!(
         counts(&replayed.figures)[..3],
@@ -105,6 +145,11 @@ async fn figures_are_equal_live_after_a_restart_and_from_files() {
     assert_eq!((figures.removed, figures.unknown_ends), (Some(1), Some(0)));
     assert!(replayed.depth.contains(&Some(6.0)), "{replayed:?}");
     assert!(replayed.figures.details.unwrap().attempted.is_some());
+
+    let arguments = ["backlog", "--json", "--from", data.to_str().unwrap()];
+    let (_, text) = run_command(&arguments).await;
+    let json = text.lines().find(|line| line.starts_with('{'));
+    assert_backlog(&serde_json::from_str(json.expect(&text)).unwrap());
 }
 
 /// Sends a request to Solr's overseer, and answers it at once.
@@ -160,4 +205,5 @@ async fn quick_items_are_counted_and_other_children_are_not() {
         );
         assert_eq!((figures.returned, figures.attempts), (None, None));
     }
+    expect_backlog(console, &["/plain"], 0, &["cannot see the consumers"]).await;
 }

@@ -1,15 +1,16 @@
 //! The text of `zooscope contention`. A turn is one client's use of a lock: its wait, and its hold
 //! if it gets the lock.
 
-use zooscope_protocol::history::Percentiles;
+use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::contention::{
     ClientFigures, ContentionProfile, MAY_BE_ELECTION, RankedLock, TurnFigures, UNKNOWN_HOLDERS,
     WaitChange, WaitExplanation,
 };
-use zooscope_protocol::text::duration::{format_duration, format_short_duration};
+use zooscope_protocol::text::duration::format_short_duration;
 
+use super::figures::{self, Change, average, gaps_remark, per_minute, percent, percentiles, rate};
 use super::table::{cell, table};
-use super::terminal::{Tone, one_line, paragraph};
+use super::terminal::{one_line, paragraph};
 
 pub(super) fn report(profile: &ContentionProfile) -> String {
     let figures = &profile.figures;
@@ -19,7 +20,7 @@ pub(super) fn report(profile: &ContentionProfile) -> String {
 
     let mut parts = vec![paragraph(&summary(profile))];
     if let Some(explanation) = &profile.explanation {
-        parts.push(explain(explanation));
+        parts.push(explain(explanation, profile.from));
     }
     if profile.path.is_some() && figures.acquisitions > Some(0) {
         let change = profile
@@ -60,29 +61,24 @@ fn summary(profile: &ContentionProfile) -> String {
     }
 }
 
-fn explain(explanation: &WaitExplanation) -> String {
-    let period = match &explanation.change {
-        None => String::new(),
-        Some(WaitChange {
-            since, until: None, ..
-        }) => format!(", since {since:#}"),
-        Some(WaitChange {
-            since,
-            until: Some(until),
-            ..
-        }) => format!(", from {since:#} to {until:#}"),
-    };
-
-    let headline = paragraph(&format!("{}{period}", explanation.headline));
-    let sentences = Vec::from_iter(explanation.causes.iter().map(ToString::to_string));
-    Tone::Heading.paint(headline.trim_end()) + "\n" + &paragraph(&sentences.join(" "))
+fn explain(explanation: &WaitExplanation, from: Timestamp) -> String {
+    let causes = &explanation.causes;
+    let advice = causes.first().and_then(|it| Some(it.fact()?.advice()));
+    let change = explanation.change.as_ref().map(period);
+    figures::explanation(&explanation.headline, causes, advice, change, from)
 }
 
-/// Formats the figures of the whole period as a table. If the waiting has changed during the
-/// period, the table also has rows for before and after that change.
+fn period(change: &WaitChange) -> Change {
+    Change {
+        since: change.since,
+        until: change.until,
+    }
+}
+
+/// Formats the figures of the requested range as a table. A change adds two rows, whose times can
+/// lie outside that range.
 fn comparison(whole: &TurnFigures, change: Option<&WaitChange>) -> String {
     let row = |(name, figures): (&str, &TurnFigures)| {
-        let per_minute = |count: u64| count as f64 * 60_000.0 / figures.recorded_ms.max(1) as f64;
         [
             name.to_owned(),
             cell(figures.waiting.map(average)),
@@ -90,7 +86,7 @@ fn comparison(whole: &TurnFigures, change: Option<&WaitChange>) -> String {
             cell(
                 figures
                     .requests
-                    .map(|count| format!("{:.1}/min", per_minute(count))),
+                    .map(|count| rate(per_minute(count, figures.recorded_ms))),
             ),
             cell(figures.acquisitions),
             cell(figures.gave_up),
@@ -99,8 +95,8 @@ fn comparison(whole: &TurnFigures, change: Option<&WaitChange>) -> String {
         ]
     };
 
-    let parts = change.map(|change| [("before", &change.before), ("after", &change.after)]);
-    let periods = [("all", whole)]
+    let parts = change.map(|it| period(it).labels().into_iter().zip([&it.before, &it.after]));
+    let periods = [("range", whole)]
         .into_iter()
         .chain(parts.into_iter().flatten());
     let headings = [
@@ -232,36 +228,14 @@ fn remarks(profile: &ContentionProfile) -> Vec<String> {
         );
     }
     if !profile.gaps.is_empty() {
-        let recorded = format_duration(figures.recorded_ms);
-        remarks.push(format!("This time has gaps. The averages are those of the {recorded} in which the console was counting."));
+        remarks.push(gaps_remark(figures.recorded_ms));
     }
     remarks
-}
-
-fn average(waiting: f64) -> String {
-    match waiting {
-        0.0 => "0".to_owned(),
-        ..0.005 => "<0.01".to_owned(),
-        ..10.0 => format!("{waiting:.2}"),
-        _ => format!("{waiting:.0}"),
-    }
-}
-
-fn percent(share: f64) -> String {
-    format!("{:.0}%", share * 100.0)
 }
 
 /// Formats `part_ms` as a percentage of the total waiting time.
 fn share(part_ms: u64, whole: &TurnFigures) -> String {
     percent(part_ms as f64 / whole.waiting_ms.unwrap_or(0).max(1) as f64)
-}
-
-fn percentiles(durations: Option<Percentiles>) -> String {
-    cell(durations.map(|it| {
-        [it.p50_ms, it.p95_ms]
-            .map(format_short_duration)
-            .join(" / ")
-    }))
 }
 
 #[cfg(test)]

@@ -38,8 +38,8 @@ pub(super) enum Lookback {
     None,
     Recent,
     All,
-    /// Like `All`, but the replay also adds up the waiting time at each lock.
-    Contention,
+    /// Like `All`, but the replay also adds up the waiting at each lock and queue.
+    Sums,
 }
 
 impl FilesFlags {
@@ -157,7 +157,7 @@ fn load(
     let near = outline.select_only(moment, Files::RECENT_TRANSACTIONS, all.clone());
     let options = match lookback {
         Lookback::None | Lookback::Recent => near,
-        Lookback::All | Lookback::Contention => LoadOptions {
+        Lookback::All | Lookback::Sums => LoadOptions {
             until: near.until,
             ..all
         },
@@ -186,7 +186,7 @@ fn load(
     let from = match lookback {
         Lookback::None => until,
         Lookback::Recent => directory.go_back(until, Files::RECENT_TRANSACTIONS as usize),
-        Lookback::All | Lookback::Contention => directory.first(),
+        Lookback::All | Lookback::Sums => directory.first(),
     };
     // The user is told if the files have history before the replayed part, either unloaded or
     // loaded but skipped.
@@ -209,7 +209,7 @@ fn load(
         from,
         until,
         now,
-        has_contention_map: matches!(lookback, Lookback::Contention),
+        has_contention_map: matches!(lookback, Lookback::Sums),
         ..Files::new(directory)
     })
 }

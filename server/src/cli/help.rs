@@ -25,6 +25,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "history",
             "contention",
             "queues",
+            "backlog",
             "items",
             "applications",
             "ensemble",

@@ -1,8 +1,8 @@
-//! The argument that names a lock on the command line. If the user gives a name instead of a path,
-//! the error suggests the paths that contain that name.
+//! The argument that names a lock or queue on the command line. If the user gives a name instead of
+//! a path, the error suggests the paths that contain that name.
 
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::api::request::LocksRequest;
+use zooscope_protocol::api::request::{LocksRequest, QueuesRequest};
 
 use super::client::Client;
 use super::{Failure, one_line};
@@ -33,27 +33,48 @@ impl LockArgument {
             Self::Name(name) => name,
         };
 
-        // The console's search also matches holders, so the result is filtered again by path below.
         let request = LocksRequest {
             q: name.clone(),
             ..LocksRequest::default()
         };
-        let locks = client.read(&request).await?;
-
-        let lowercase = name.to_lowercase();
-        let paths: Vec<&str> = locks
-            .items
-            .iter()
-            .map(|body| body.lock.path.as_str())
-            .filter(|path| path.to_lowercase().contains(&lowercase))
-            .take(MAX_SUGGESTIONS)
-            .collect();
-
-        let advice = match paths[..] {
-            [] => "`zooscope locks` lists the locks".to_owned(),
-            _ => format!("did you mean {}?", paths.join(" or ")),
-        };
-        let message = format!("the path of a lock must start with '/'; {advice}");
-        Err(Failure::usage(one_line(&message)))
+        let locks = client.read(&request).await?.items;
+        Err(suggest("lock", name, locks.iter().map(|it| &it.lock.path)))
     }
+
+    /// Like [`Self::resolve`], for the path of a queue.
+    pub(super) async fn resolve_queue(&self, client: &Client) -> Result<&ZnodePath, Failure> {
+        let name = match self {
+            Self::Path(path) => return Ok(path),
+            Self::Name(name) => name,
+        };
+
+        let request = QueuesRequest {
+            q: name.clone(),
+            ..QueuesRequest::default()
+        };
+        let queues = client.read(&request).await?.items;
+        Err(suggest(
+            "queue",
+            name,
+            queues.iter().map(|it| &it.queue.path),
+        ))
+    }
+}
+
+/// Returns the error for a bare name. The console's search also matches holders, so its results are
+/// filtered again by path.
+fn suggest<'a>(noun: &str, name: &str, found: impl Iterator<Item = &'a ZnodePath>) -> Failure {
+    let lowercase = name.to_lowercase();
+    let paths: Vec<&str> = found
+        .map(ZnodePath::as_str)
+        .filter(|path| path.to_lowercase().contains(&lowercase))
+        .take(MAX_SUGGESTIONS)
+        .collect();
+
+    let advice = match paths[..] {
+        [] => format!("`zooscope {noun}s` lists the {noun}s"),
+        _ => format!("did you mean {}?", paths.join(" or ")),
+    };
+    let message = format!("the path of a {noun} must start with '/'; {advice}");
+    Failure::usage(one_line(&message))
 }

@@ -7,8 +7,8 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use zooscope_protocol::api::request::{
-    ApplicationsRequest, ContentionProfileRequest, FamiliesRequest, LockRequest,
-    LockTimelineRequest, LocksRequest, NodeDataRequest, ProblemsRequest, QueueRequest,
+    ApplicationsRequest, BacklogProfileRequest, ContentionProfileRequest, FamiliesRequest,
+    LockRequest, LockTimelineRequest, LocksRequest, NodeDataRequest, ProblemsRequest, QueueRequest,
     QueuesRequest, RecordedPeriodRequest, StartChecksRequest,
 };
 use zooscope_protocol::api::{LockBody, Page, QueueBody};
@@ -32,7 +32,7 @@ use super::moment::Moment;
 use super::table::{cell, table};
 use super::terminal::{Stream, Tone};
 use super::znodes::{self, read_children, read_node};
-use super::{Failure, ViewCommand, contention, item_list, left_out, one_line, problems};
+use super::{Failure, ViewCommand, backlog, contention, item_list, left_out, one_line, problems};
 
 const DEFAULT_HISTORY_MS: i64 = 3_600_000;
 const MAX_JSON_DATA_BYTES: usize = 1024 * 1024;
@@ -165,21 +165,34 @@ pub(super) async fn render(
                     + &problems::describe(&list, &start, *explain, client.now())
             })?
         }
-        ViewCommand::Contention {
-            path, since, limit, ..
-        } => {
+        ViewCommand::Contention { path, flags } => {
             let path = match path {
                 Some(path) => Some(path.resolve(client).await?.clone()),
                 None => None,
             };
             let request = ContentionProfileRequest {
                 path,
-                from: Some(history_start(client, *since)),
-                limit: Some(*limit),
+                from: Some(history_start(client, flags.since)),
+                limit: Some(flags.limit),
                 ..ContentionProfileRequest::default()
             };
             format(client.read_json(&request).await?, as_json, |profile| {
                 contention::report(&profile)
+            })?
+        }
+        ViewCommand::Backlog { path, flags } => {
+            let path = match path {
+                Some(path) => Some(path.resolve_queue(client).await?.clone()),
+                None => None,
+            };
+            let request = BacklogProfileRequest {
+                path,
+                from: Some(history_start(client, flags.since)),
+                to: None,
+                limit: Some(flags.limit),
+            };
+            format(client.read_json(&request).await?, as_json, |profile| {
+                backlog::report(&profile, flags.limit as usize)
             })?
         }
         ViewCommand::History { lock, since } => {

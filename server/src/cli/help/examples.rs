@@ -51,6 +51,11 @@ const EXAMPLES: &[(&str, &[(&str, &str)])] = &[
     ("queues", &[
         ("Follow the length and the rates of all queues", "zooscope queues --watch"),
     ]),
+    ("backlog", &[
+        ("The queues that are furthest behind", "zooscope backlog --since 1h"),
+        ("Why one queue is behind, and what it needs", "zooscope backlog /jobs/mail"),
+        ("The last day, for a script", "zooscope backlog --since 1d --json"),
+    ]),
     ("items", &[
         ("The old items of one tenant", "zooscope items /jobs/mail 'tenant=acme older:1h'"),
         ("Which tenants fill the queue", "zooscope items /jobs/mail --count-by tenant"),
