@@ -12,6 +12,7 @@ mod large_files;
 mod lock_week;
 mod oversize;
 mod queue_week;
+mod rankings;
 mod screens;
 mod stream;
 mod tree;
@@ -55,6 +56,7 @@ pub(crate) const ROWS: &[&str] = &[
     "open",
     "lock-week",
     "queue-week",
+    "rankings",
     "fleet",
     "fleet-quiet",
     "fleet-3.8",
@@ -104,6 +106,7 @@ pub(crate) async fn measure(selected: &[String]) -> Vec<Row> {
         ("open", large_files::rows().boxed_local()),
         ("lock-week", lock_week::rows().boxed_local()),
         ("queue-week", queue_week::rows().boxed_local()),
+        ("rankings", rankings::rows().boxed_local()),
         ("fleet", fleet::rows().boxed_local()),
         ("fleet-quiet", fleet::quiet().boxed_local()),
         ("fleet-3.8", fleet::previous_version().boxed_local()),

@@ -78,8 +78,11 @@ impl Week {
 
 pub(super) fn row(subject: &str, week: Duration, minutes: Duration) -> Row {
     let name = format!("{subject}; against its last five minutes");
-    let millis = |time: Duration| format!("{:.1} ms", time.as_secs_f64() * 1_000.0);
-    duration_row(name, week, minutes, 3.0, millis)
+    duration_row(name, week, minutes, 3.0, format_millis)
+}
+
+pub(super) fn format_millis(time: Duration) -> String {
+    format!("{:.1} ms", time.as_secs_f64() * 1_000.0)
 }
 
 impl Log {
