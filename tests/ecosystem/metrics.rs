@@ -34,12 +34,15 @@ fn metric_names(text: &str) -> BTreeSet<&str> {
     words.filter(|word| word.starts_with("zooscope_")).collect()
 }
 
-/// Returns the metrics of a console while a client waits for a lock and a queue has items.
+/// Returns the metrics of a console while a client waits for a lock and two queues have items. Only
+/// the second queue has claims.
 async fn busy_metrics() -> String {
     let config = "[thresholds]\nwaiting_s = [1, 3600, 3600]\n[[metric]]\npath = '/busy/lock'\n";
     let fixture = Fixture::start_with(options(), config).await;
     let client = fixture.client().await;
     create_items(&client, "/busy/queue", "item", 3).await;
+    zookeeper::put(&client, "/busy/jobs/taken", b"").await;
+    create_items(&client, "/busy/jobs/entries", "job", 1).await;
     zookeeper::put(&client, "/busy/lock", b"").await;
 
     for number in 0..2 {
@@ -50,7 +53,12 @@ async fn busy_metrics() -> String {
     let console = &fixture.console;
     eventually("the wait is a finding", TIMEOUT, async || {
         let text = console.metrics().await;
-        if text.contains("type=\"waiting_long\"") && text.contains("lock_waiting_seconds") {
+        let parts = [
+            "type=\"waiting_long\"",
+            "lock_waiting_seconds",
+            "queue_busy_seconds",
+        ];
+        if parts.iter().all(|part| text.contains(part)) {
             Ok(text)
         } else {
             Err(text)
@@ -68,9 +76,17 @@ async fn rules_and_dashboard_use_existing_metrics() {
         "\nprocess_resident_memory_bytes ",
         "zooscope_waiters{cluster=\"test\"} 1.0",
         "zooscope_queue_depth{cluster=\"test\",path=\"/busy/queue\"} 3.0",
+        "zooscope_queue_finished_items_total{cluster=\"test\",path=\"/busy/queue\"} 0.0",
+        "zooscope_queue_returns_total{cluster=\"test\",path=\"/busy/jobs\"} 0.0",
+        "zooscope_queue_consumers{cluster=\"test\",path=\"/busy/jobs\"} 0.0",
         "zooscope_lock_waiters{cluster=\"test\",path=\"/busy/lock\"} 1.0",
     ] {
         assert!(text.contains(sample), "{sample} is missing in {text}");
+    }
+
+    for name in ["returns_total", "busy_seconds_total", "consumers"] {
+        let unseen = format!("zooscope_queue_{name}{{cluster=\"test\",path=\"/busy/queue\"}}");
+        assert!(!text.contains(&unseen), "{unseen}");
     }
 
     // There is no incident and no action yet.
@@ -133,14 +149,14 @@ async fn promtool_accepts_metrics_and_rules() {
     assert!(output.status.success(), "{output:?}");
 }
 
-/// Returns the queries of all panels of the dashboard.
+/// Returns the queries of all panels of the dashboard, with all queues selected.
 fn dashboard_queries() -> Vec<String> {
     let dashboard: Value = serde_json::from_str(DASHBOARD).unwrap();
     let panels = dashboard["panels"].as_array().unwrap().iter();
     let targets = panels.filter_map(|panel| panel["targets"].as_array());
     let queries: Vec<String> = targets
         .flatten()
-        .map(|target| target["expr"].as_str().unwrap().to_owned())
+        .map(|target| target["expr"].as_str().unwrap().replace("$queue", ".*"))
         .collect();
 
     assert_eq!(queries.len(), DASHBOARD.matches("\"expr\"").count());

@@ -49,6 +49,15 @@ async fn empty_queue_keeps_its_series_across_a_restart() {
     client.delete("/deleted", None).await.unwrap();
     wait_for_depths(port, &[("/deleted", 0), ("/empty", 0), ("/private", 0)]).await;
 
+    eventually("the finished item is counted", TIMEOUT, async || {
+        let text = wait_for_depths(port, &[("/deleted", 0), ("/empty", 0), ("/private", 0)]).await;
+        assert!(!text.contains("hidden"));
+
+        let sample = "zooscope_queue_finished_items_total{cluster=\"test\",path=\"/empty\"} 1.0";
+        text.contains(sample).then_some(()).ok_or(text)
+    })
+    .await;
+
     fixture.console.stop().await;
     let write_only = [Acl::new(Permission::CREATE, AuthId::anyone())];
     client.set_acl("/private", &write_only, None).await.unwrap();

@@ -1,13 +1,13 @@
 //! A cluster as one caller may see it, either now or at a chosen moment of a data directory.
 //! Everything that this module returns to code outside `app` is redacted.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use zooscope_cluster::{
-    ContentionCounters, EventFeed, FilesReader, IncidentRecord, MirrorStats, Problems, Reread,
-    zookeeper,
+    ContentionCounters, EventFeed, FilesReader, IncidentRecord, MirrorStats, Problems,
+    QueueCounters, Reread, zookeeper,
 };
 use zooscope_host::error_chain;
 use zooscope_model::views::StoredQuery;
@@ -242,11 +242,16 @@ impl VisibleCluster {
         counters
     }
 
-    /// Returns the visible paths of the queues that keep their series in Prometheus.
-    pub fn kept_queues(&self) -> Vec<ZnodePath> {
-        let mut paths = self.cluster.unredacted.recorder().kept_queues();
-        paths.retain(|path| self.visibility.can_see(path));
-        paths
+    /// Returns the visible queues that keep their series in Prometheus, without the counters that
+    /// may include a hidden item or claim.
+    pub fn kept_queues(&self) -> BTreeMap<ZnodePath, QueueCounters> {
+        let mut queues = self.cluster.unredacted.recorder().kept_queues();
+        queues.retain(|(path, _)| self.visibility.can_see(path));
+
+        for (path, counters) in &mut queues {
+            counters.restrict(path, &self.visibility);
+        }
+        BTreeMap::from_iter(queues)
     }
 
     pub fn stats(&self) -> MirrorStats {

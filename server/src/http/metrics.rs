@@ -15,7 +15,9 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::{self, Registry};
-use zooscope_cluster::{ContentionCounters, IncidentRecord, LockCounters, MirrorStats};
+use zooscope_cluster::{
+    ContentionCounters, IncidentRecord, LockCounters, MirrorStats, QueueCounters,
+};
 use zooscope_host::process;
 use zooscope_host::resources::resident_memory;
 use zooscope_model::views::{QueueSeries, QueueSeriesQuery, Statistics, StatisticsQuery};
@@ -25,7 +27,7 @@ use zooscope_protocol::stream::view::{
     DeadlocksQuery, ListQuery, LockQuery, LockScope, LocksQuery, SeveritiesQuery, StatusQuery,
 };
 use zooscope_protocol::tree::lock::{Lock, LockSort};
-use zooscope_protocol::{ClusterStatus, Finding, PathPattern, Role, Timestamp};
+use zooscope_protocol::{ClusterStatus, Finding, PathPattern, Role, Timestamp, ZnodePath};
 
 use super::HttpError;
 use super::extractors::accepts;
@@ -256,12 +258,14 @@ fn add_cluster(samples: &mut Samples, cluster: &VisibleCluster, paths: &[PathPat
     samples.add_contention(&cluster.contention_counters());
 
     let (locks, locks_left_out) = select_locks(&revision, &incidents, paths);
+    let kept = cluster.kept_queues();
     let queues = revision.get(&QueueSeriesQuery {
-        kept: &cluster.kept_queues(),
+        kept: &Vec::from_iter(kept.keys().cloned()),
         patterns: paths,
         max_worst: MAX_PATHS,
     });
-    samples.add_paths(&locks, &queues);
+    samples.add_locks(&locks);
+    samples.add_queues(&queues, &kept);
     samples.add(
         Metric::SeriesLeftOut,
         (locks_left_out + queues.left_out) as f64,
@@ -456,7 +460,7 @@ impl ClusterSamples<'_> {
         self.add_with(labels, acquisitions, counters.acquisitions as f64);
     }
 
-    fn add_paths(&mut self, locks: &[Lock], series: &QueueSeries) {
+    fn add_locks(&mut self, locks: &[Lock]) {
         for lock in locks {
             let labels = [("path", lock.path.as_str())];
             if lock.waiters_are_known() {
@@ -464,12 +468,29 @@ impl ClusterSamples<'_> {
             }
             self.add_with(&labels, Metric::LockHeldSeconds, self.age(lock.held_since));
         }
+    }
 
+    /// A queue whose depth is unknown has no counters either, because they would seem to stand
+    /// still.
+    fn add_queues(&mut self, series: &QueueSeries, kept: &BTreeMap<ZnodePath, QueueCounters>) {
         for (path, queue) in &series.queues {
             let labels = [("path", path.as_str())];
             self.add_with(&labels, Metric::QueueDepth, f64::from(queue.depth));
             if queue.depth == 0 || queue.oldest.is_some() {
                 self.add_with(&labels, Metric::QueueOldestSeconds, self.age(queue.oldest));
+            }
+            if let Some(consumers) = queue.consumers {
+                self.add_with(&labels, Metric::QueueConsumers, f64::from(consumers));
+            }
+
+            let counters = kept.get(path);
+            if let Some(items) = counters.and_then(QueueCounters::items) {
+                self.add_with(&labels, Metric::QueueArrivals, items.arrived as f64);
+                self.add_with(&labels, Metric::QueueFinishedItems, items.finished as f64);
+            }
+            if let Some(attempts) = counters.and_then(QueueCounters::attempts) {
+                self.add_with(&labels, Metric::QueueReturns, attempts.returned as f64);
+                self.add_with(&labels, Metric::QueueBusySeconds, seconds(attempts.busy_ms));
             }
         }
     }

@@ -39,4 +39,6 @@ pub use recordings::Recordings;
 pub use servers::{QueryCounts, WATCHES_INTERVAL};
 pub use simulated::SimulatedCluster;
 pub use summary::Summary;
-pub use sums::{ContentionCounters, LockCounters, Scope};
+pub use sums::{
+    AttemptCounters, ContentionCounters, ItemCounters, LockCounters, QueueCounters, Scope,
+};

@@ -74,7 +74,7 @@ use crate::demand::Demand;
 use crate::files::FilesReader;
 use crate::mirror::Mirror;
 use crate::options::{HistoryLimits, Options};
-use crate::sums::{ContentionCounters, Sums};
+use crate::sums::{ContentionCounters, QueueCounters, Sums};
 
 pub use changes::ChangesQuery;
 pub(crate) use ends::EndedHold;
@@ -217,8 +217,8 @@ impl Recorder {
     }
 
     /// Returns the queues that keep their series in Prometheus, in no order. Some of them may be
-    /// hidden or deleted.
-    pub fn kept_queues(&self) -> Vec<ZnodePath> {
+    /// hidden or deleted. Their counters are about two seconds old, and are not redacted.
+    pub fn kept_queues(&self) -> Vec<(ZnodePath, QueueCounters)> {
         self.sums.collector.lock().kept_queues()
     }
 

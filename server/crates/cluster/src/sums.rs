@@ -12,6 +12,7 @@ mod kept_queues;
 pub(crate) mod levels;
 mod locks;
 mod query;
+mod queue_counters;
 pub(crate) mod queues;
 mod reading;
 mod stored;
@@ -42,6 +43,7 @@ use crate::options::Options;
 
 pub use counters::{ContentionCounters, LockCounters};
 pub use query::Scope;
+pub use queue_counters::{AttemptCounters, ItemCounters, QueueCounters};
 
 /// The longest range that can be read, and the longest part of a data directory that is added up.
 pub(crate) const MAX_RANGE_MS: i64 = 400 * 24 * levels::HOUR_MS;

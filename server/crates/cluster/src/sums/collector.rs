@@ -13,6 +13,7 @@ use super::counters::{ContentionCounters, Counters};
 use super::kept_queues::KeptQueues;
 use super::levels::{SECOND_MS, narrowest_column};
 use super::locks::LockColumn;
+use super::queue_counters::QueueCounters;
 use super::queues::QueueColumn;
 use super::unsettled::QueueColumns;
 use crate::options::Options;
@@ -136,7 +137,9 @@ impl Collector {
             self.queues.count(step, sums);
         }
 
-        self.queue_columns.settle(until);
+        for column in self.queue_columns.settle(until) {
+            self.kept_queues.count(column);
+        }
         if self.replay_end.is_none() {
             self.queue_columns.drop_surplus();
         }
@@ -159,8 +162,8 @@ impl Collector {
         self.counters.snapshot()
     }
 
-    pub(crate) fn kept_queues(&self) -> Vec<ZnodePath> {
-        self.kept_queues.paths(self.now)
+    pub(crate) fn kept_queues(&self) -> Vec<(ZnodePath, QueueCounters)> {
+        self.kept_queues.counters(self.now)
     }
 
     fn width_at(&self, at: Timestamp) -> i64 {
@@ -178,6 +181,7 @@ impl Collector {
         let depths = queues.iter().map(|(queue, part)| (queue, part.max_depth));
         self.kept_queues.add(depths, self.now);
         for (queue, part) in queues {
+            self.kept_queues.follow(&queue, &part);
             let sums = self.queue_columns.sums(queue, ended.start, ended.width);
             sums.add(&part);
         }

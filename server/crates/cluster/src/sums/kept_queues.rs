@@ -1,12 +1,15 @@
-//! Decides which queues keep their series in Prometheus, also while they are empty or deleted. The
-//! decision comes from the sums, so it does not depend on who scrapes when.
+//! Decides which queues keep their series in Prometheus, also while they are empty or deleted, and
+//! holds their counters. Both come from the sums, so they do not depend on who scrapes when.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
 
+use zooscope_model::sums::QueueSums;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::levels::HOUR_MS;
+use super::queue_counters::QueueCounters;
+use super::queues::QueueColumn;
 
 const MAX_QUEUES: usize = 1_000;
 pub(super) const MIN_STAY_MS: i64 = 24 * HOUR_MS;
@@ -21,6 +24,7 @@ struct Place {
     followed_at: Timestamp,
     /// When the queue last had items, or got its place.
     used_at: Timestamp,
+    counters: QueueCounters,
 }
 
 impl KeptQueues {
@@ -40,7 +44,7 @@ impl KeptQueues {
         let mut newcomers = Vec::new();
         for (path, depth) in queues {
             match self.0.get_mut(path) {
-                Some(place) if depth > 0 => *place = Place::new(at),
+                Some(place) if depth > 0 => (place.followed_at, place.used_at) = (at, at),
                 Some(place) => place.followed_at = at,
                 None => newcomers.push((path, depth)),
             }
@@ -51,9 +55,25 @@ impl KeptQueues {
         }
     }
 
-    pub(super) fn paths(&self, now: Timestamp) -> Vec<ZnodePath> {
+    /// Notes which counters a queue has, from the sums of its newest column.
+    pub(super) fn follow<C: Ord>(&mut self, path: &ZnodePath, sums: &QueueSums<C>) {
+        if let Some(place) = self.0.get_mut(path) {
+            place.counters.follow(sums);
+        }
+    }
+
+    /// Adds a settled column to the counters.
+    pub(super) fn count(&mut self, column: &QueueColumn) {
+        for (path, sums) in &column.queues {
+            if let Some(place) = self.0.get_mut(path) {
+                place.counters.add(sums);
+            }
+        }
+    }
+
+    pub(super) fn counters(&self, now: Timestamp) -> Vec<(ZnodePath, QueueCounters)> {
         let kept = self.0.iter().filter(|(_, place)| !place.has_expired(now));
-        kept.map(|(path, _)| path.clone()).collect()
+        Vec::from_iter(kept.map(|(path, place)| (path.clone(), place.counters.clone())))
     }
 
     fn admit(&mut self, mut newcomers: Vec<(&ZnodePath, u32)>, at: Timestamp) {
@@ -82,6 +102,7 @@ impl Place {
         Self {
             followed_at: at,
             used_at: at,
+            counters: QueueCounters::default(),
         }
     }
 
@@ -107,6 +128,12 @@ mod tests {
     use super::*;
     use crate::options::Options;
     use crate::sums::Sums;
+
+    impl KeptQueues {
+        fn paths(&self, now: Timestamp) -> Vec<ZnodePath> {
+            Vec::from_iter(self.counters(now).into_iter().map(|(path, _)| path))
+        }
+    }
 
     fn queue(number: usize) -> ZnodePath {
         ZnodePath::parse(&format!("/queues/{number}")).unwrap()
@@ -155,7 +182,7 @@ mod tests {
         collector.update(&revision, start);
         collector.advance(Timestamp(start.0 + 2_000));
         collector.add_steps(&[], Timestamp(i64::MAX));
-        assert_eq!(collector.kept_queues(), [queue(1)]);
+        assert_eq!(collector.kept_queues.paths(start), [queue(1)]);
         drop(collector);
         sums.save(Duration::ZERO);
         drop(sums);

@@ -1,7 +1,7 @@
 //! Holds the columns of queues back until the events of their items are settled. Otherwise the
 //! newest column would show a queue to which nothing happens.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque, vec_deque};
 use std::sync::Arc;
 
 use zooscope_model::sums::{ClientKey, QueueSums, column_start};
@@ -36,14 +36,16 @@ impl QueueColumns {
         column.queues.entry(queue).or_default()
     }
 
-    /// Releases the columns that have ended by `until`.
-    pub(crate) fn settle(&mut self, until: Timestamp) {
+    /// Releases the columns that have ended by `until`, and returns them.
+    pub(crate) fn settle(&mut self, until: Timestamp) -> vec_deque::Iter<'_, QueueColumn> {
+        let first = self.settled.len();
         while let Some(oldest) = self.unsettled.first_entry()
             && oldest.get().start.0 + oldest.get().width <= until.0
         {
             self.settled_sums += size(oldest.get());
             self.settled.push_back(oldest.remove());
         }
+        self.settled.range(first..)
     }
 
     pub(super) fn drop_surplus(&mut self) {

@@ -1,4 +1,4 @@
-//! Chooses the queues that have series in Prometheus, and reads their depth and age.
+//! Chooses the queues that have series in Prometheus, and reads their gauges.
 
 use std::collections::BTreeMap;
 
@@ -35,6 +35,8 @@ pub struct QueueGauges {
     pub depth: u32,
     /// When the oldest item was created. `None` if the queue is empty, or if the time is unknown.
     pub oldest: Option<Timestamp>,
+    /// `None` if the queue has no claims that the reader may see.
+    pub consumers: Option<u32>,
 }
 
 impl Query for QueueSeriesQuery<'_> {
@@ -62,8 +64,12 @@ impl Query for QueueSeriesQuery<'_> {
         let left_out = (worst.total as usize).saturating_sub(chosen.len());
 
         for queue in chosen.into_iter().filter(|it| has_depth(revision, it)) {
-            let (depth, oldest) = (queue.depth, queue.oldest);
-            queues.insert(queue.path, QueueGauges { depth, oldest });
+            let gauges = QueueGauges {
+                depth: queue.depth,
+                oldest: queue.oldest,
+                consumers: queue.consumers,
+            };
+            queues.insert(queue.path, gauges);
         }
         QueueSeries { queues, left_out }
     }

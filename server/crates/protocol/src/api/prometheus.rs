@@ -64,6 +64,16 @@ pub enum Metric {
     QueueDepth,
     /// The age of the oldest item in this queue
     QueueOldestSeconds,
+    /// Items that have arrived in this queue
+    QueueArrivals,
+    /// Items of this queue that consumers have finished
+    QueueFinishedItems,
+    /// Attempts after which the item came back to this queue
+    QueueReturns,
+    /// Time for which items of this queue were claimed; its rate is the average number in work
+    QueueBusySeconds,
+    /// Consumers that have recently had an item of this queue
+    QueueConsumers,
     /// Locks and queues beyond the limit of series
     SeriesLeftOut,
     /// Whether the mirror follows every change
@@ -126,6 +136,10 @@ impl Metric {
                 | Self::LockHoldingSeconds
                 | Self::LockAcquisitions
                 | Self::LockGiveUps
+                | Self::QueueArrivals
+                | Self::QueueFinishedItems
+                | Self::QueueReturns
+                | Self::QueueBusySeconds
                 | Self::Actions
                 | Self::AlertsDelivered
                 | Self::AlertsFailed
@@ -168,6 +182,11 @@ impl Metric {
             | Self::LockHoldingSeconds
             | Self::LockAcquisitions
             | Self::LockGiveUps
+            | Self::QueueArrivals
+            | Self::QueueFinishedItems
+            | Self::QueueReturns
+            | Self::QueueBusySeconds
+            | Self::QueueConsumers
             | Self::QueueDepth
             | Self::QueueOldestSeconds => &["cluster", "path"],
             Self::BuildInfo => &["version", "commit"],

@@ -9,6 +9,7 @@ use super::{Rules, START, path};
 use crate::database::{KEEP_MS, SummaryDatabase};
 use crate::sums::levels::{HOUR_MS, MINUTE_MS, SECOND_MS, narrowest_column};
 use crate::sums::query::{RangeQuery, Scope};
+use crate::sums::queue_counters::QueueCounters;
 use crate::sums::queues::{QueueBudget, QueueColumn, save};
 use crate::sums::reading::read_range;
 
@@ -146,6 +147,24 @@ fn stored_queue_follows_the_present_rules() {
         (without_claims.mean_wait_ms, without_claims.details),
         (None, None)
     );
+}
+
+#[test]
+fn counters_leave_out_hidden_items_and_claims() {
+    let (queue, sums) = busy(0, SECOND_MS);
+    let visible = |hidden| {
+        let mut counters = QueueCounters::default();
+        counters.follow(&sums);
+        counters.add(&sums);
+        counters.restrict(&queue, &Rules(hidden, "/x"));
+
+        let arrived = counters.items().map(|it| it.arrived);
+        (arrived, counters.attempts().map(|it| it.busy_ms))
+    };
+
+    assert_eq!(visible("/x"), (Some(10), Some(8_000)));
+    assert_eq!(visible("/claims/item"), (Some(10), None));
+    assert_eq!(visible("/tenants/0/jobs/item"), (None, None));
 }
 
 #[test]
