@@ -2,6 +2,7 @@
 //! sums, the incidents and the load of the servers, which are small and can therefore be kept for a
 //! long time.
 
+pub(crate) mod load_columns;
 pub(crate) mod schema;
 
 use std::path::{Path, PathBuf};

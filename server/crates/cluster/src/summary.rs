@@ -6,7 +6,7 @@ mod marks;
 mod overloads;
 mod queries;
 mod released_holders;
-mod servers;
+pub(crate) mod servers;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

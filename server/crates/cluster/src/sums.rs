@@ -19,6 +19,7 @@ mod stored;
 #[cfg(test)]
 mod tests;
 pub(crate) mod unsettled;
+mod write_latency;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -9,13 +9,8 @@ use zooscope_protocol::Timestamp;
 use zooscope_protocol::cluster::ensemble::{EnsembleServer, LoadHistory, LoadSeries, Metric};
 
 use crate::database::KEEP_MS;
+use crate::database::load_columns::{COARSE_MS, FINE_MS, KEEP_FINE_MS, KEEP_ROUNDS_MS, ROUND_MS};
 
-/// The interval at which the servers are sampled.
-const ROUND_MS: i64 = 2_000;
-const KEEP_ROUNDS_MS: i64 = 60 * 60 * 1_000;
-const FINE_MS: i64 = 10_000;
-pub(super) const KEEP_FINE_MS: i64 = 2 * 24 * 60 * 60 * 1_000;
-pub(super) const COARSE_MS: i64 = 5 * 60 * 1_000;
 /// The widths of the columns, and how long they are kept.
 const COLUMNS: [(i64, i64); 3] = [
     (ROUND_MS, KEEP_ROUNDS_MS),

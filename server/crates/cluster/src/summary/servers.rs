@@ -100,7 +100,8 @@ pub(crate) fn state_at(
 mod tests {
     use super::*;
     use crate::database::SummaryDatabase;
-    use crate::summary::load::{COARSE_MS, KEEP_FINE_MS, history};
+    use crate::database::load_columns::{COARSE_MS, KEEP_FINE_MS};
+    use crate::summary::load::history;
     use zooscope_protocol::cluster::ensemble::EnsembleServer;
 
     fn state(at: i64, connections: u64) -> Arc<Ensemble> {

@@ -11,7 +11,7 @@ use zooscope_protocol::history::RecordingGap;
 use super::clients::ClientLabels;
 use super::levels::{HOUR_MS, Kind, LEVELS, Level};
 use super::query::RangeQuery;
-use super::{MAX_RANGE_MS, locks, queues};
+use super::{MAX_RANGE_MS, locks, queues, write_latency};
 use crate::database::KEEP_MS;
 
 /// A longer range gets wider columns, up to an hour. With this many, a range of one hour still has
@@ -32,7 +32,10 @@ pub(super) fn read_range(
 
     let mut clients = ClientLabels::default();
     match query.scope.kind() {
-        Kind::Locks => locks::read(database, query, &mut clients, &mut range)?,
+        Kind::Locks => {
+            locks::read(database, query, &mut clients, &mut range)?;
+            range.write_latency_us = write_latency::read(database, grid, query.now)?;
+        }
         Kind::Queues => queues::read(database, query, &mut clients, &mut range)?,
     }
     range.name_sources = clients.sources;
