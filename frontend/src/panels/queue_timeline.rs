@@ -62,7 +62,7 @@ pub(crate) fn timeline_panel(
                 picture,
                 lanes,
                 story,
-                chart_head(picture, axis, lane_titles(lanes)),
+                chart_head(picture, axis, lane_titles(picture)),
             ),
             false => item_dots(picture, chart_head(picture, axis, dot_title())),
         })
@@ -190,10 +190,12 @@ fn chart_head(picture: QueuePicture, axis: Axis, titles: AnyView) -> AnyView {
     .into_any()
 }
 
-fn lane_titles(lanes: Memo<Vec<ConsumerLane>>) -> AnyView {
-    let count = move || match lanes.read().len() {
-        0 | 1 => "Consumer".to_owned(),
-        count => format!("{} consumers", format_number(count as u64)),
+/// The title counts the present consumers. The lanes also show those that have left.
+fn lane_titles(picture: QueuePicture) -> AnyView {
+    let present = move || picture.sampled.queue.read().as_ref()?.consumers;
+    let count = move || match present().filter(|_| picture.recording.reaches_moment()) {
+        Some(count @ 2..) => format!("{} consumers", format_number(u64::from(count))),
+        _ => "Consumer".to_owned(),
     };
 
     view! {

@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{SessionId, Timestamp, ZnodePath, Zxid};
 
-use self::consumers::RecentConsumers;
+use self::consumers::{LastItem, RecentConsumers};
 use self::events::ItemTracker;
 use self::flow::QueueFlow;
 use self::sample::{Sample, Shift};
@@ -13,10 +13,12 @@ use super::lock::record::ALWAYS;
 use super::{Change, Observations, ReturningItems};
 use crate::recognize::recipes::{DetectedQueue, OrphanedClaim};
 use crate::set_entry;
+use crate::tree::session_report::SessionReport;
 
-pub(super) mod backlog;
+mod backlog;
 mod consumers;
 pub(super) mod counting;
+pub(super) mod course;
 pub(super) mod events;
 pub(super) mod flow;
 pub(super) mod growth;
@@ -89,6 +91,33 @@ impl Observations {
     /// if the recipe does not reveal its consumers.
     pub(crate) fn consumer_count(&self, path: &ZnodePath, queue: &DetectedQueue) -> Option<u32> {
         self.queues.get(path)?.consumers.count(queue)
+    }
+
+    /// Stops counting the consumers that a complete report of the sessions lacks. A session that
+    /// had an item after the servers were asked may be newer than the report.
+    pub(crate) fn forget_unlisted_consumers(&mut self, report: &SessionReport) {
+        if report.lists_all_sessions {
+            self.forget_consumers(|session, last| {
+                last.seen < report.at && !report.clients.contains_key(&session)
+            });
+        }
+    }
+
+    /// Stops counting the consumers that have lost one of these znodes, each with its czxid.
+    pub(crate) fn forget_expired_consumers(&mut self, znodes: &[(ZnodePath, Zxid)]) {
+        self.forget_consumers(|_, last| {
+            (znodes.iter()).any(|(_, czxid)| last.lost_claim == Some(*czxid))
+        });
+    }
+
+    fn forget_consumers(&mut self, has_ended: impl Fn(SessionId, LastItem) -> bool) {
+        for (path, record) in &self.queues.clone() {
+            if record.consumers.any(&has_ended)
+                && let Some(record) = self.queue_mut(path)
+            {
+                record.consumers.forget(&has_ended);
+            }
+        }
     }
 
     /// Whether each child of a queue's directory that comes and goes unread is known to be an item.

@@ -212,6 +212,7 @@ impl Revision {
             Input::Expiries(znodes) => {
                 self.force_ends(znodes.iter().map(|(_, czxid)| *czxid));
                 self.explain_vacancies(&znodes);
+                self.state.observations.forget_expired_consumers(&znodes);
             }
             Input::Fault(stalls, lesson) => {
                 // These durations were above the earlier limit, and counted as normal only because
@@ -345,6 +346,7 @@ impl Revision {
 
         let (observations, scene) = state.observations_in_scene();
         observations.observe_watches(&report, &scene);
+        observations.forget_unlisted_consumers(&report);
 
         state.session_report = report;
         self.add_evidence(old, evidence_of_holders(self));

@@ -161,7 +161,7 @@ fn movement(
     if (is_quiet && queue.depth == 0) || rhythm.pause_ms() >= limit.warn_ms {
         return None;
     }
-    if flow.has_rising_lows(thresholds) {
+    if flow.course.trend == BacklogTrend::Rising {
         return Some(QueueState::FallingBehind.into());
     }
 
@@ -183,7 +183,7 @@ fn movement(
         return None;
     }
 
-    match flow.recent_trend(thresholds) {
+    match flow.course.trend {
         BacklogTrend::Rising => Some(QueueState::FallingBehind.into()),
         BacklogTrend::Falling { empty_in_ms } => {
             // A delay queue does not drain completely, because it keeps the items that are not due

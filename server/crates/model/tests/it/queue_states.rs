@@ -429,21 +429,21 @@ fn pause_of_a_delay_queue_starts_when_an_item_is_due() {
 fn burst_has_a_forecast_only_while_the_rate_is_steady() {
     let mut run = Run::busy(PLAIN);
     run.put(300);
-    run.flow(15, 1, 2);
+    run.flow(25, 1, 2);
     run.assert(CatchingUp, None);
     assert_eq!(run.queue().state_detail(), None);
 
-    run.flow(45, 1, 2);
+    run.flow(35, 1, 2);
     assert_eq!(
         run.queue().state_detail().unwrap(),
         "Empty in about 4 minutes"
     );
 
-    run.flow(15, 1, 5);
+    run.flow(25, 1, 7);
     run.assert(CatchingUp, None);
     assert_eq!(run.queue().state_detail(), None);
 
-    run.flow(60, 1, 5);
+    run.flow(60, 1, 7);
     run.assert(KeepingUp, None);
     run.assert_always_healthy();
 }

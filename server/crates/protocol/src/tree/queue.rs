@@ -35,7 +35,7 @@ pub struct Queue {
     /// How the queue is doing. `None` for dead letters, and in the recordings of older versions.
     pub state: Option<QueueState>,
     /// The estimated number of minutes until the queue is empty. Set only while the backlog shrinks
-    /// at a steady rate.
+    /// by more than chance explains.
     pub empty_in_minutes: Option<u64>,
     /// The time from one batch to the next, while the queue's `state` is `draining_in_batches`.
     pub batch_interval_ms: Option<u64>,
@@ -61,8 +61,8 @@ pub struct Queue {
     /// How long the queue may go without an item leaving while an item is due. `None` if such a
     /// pause never causes a warning.
     pub pause_limit: Option<TimeLimit>,
-    /// The number of sessions that had an item in the last minute. `None` if the recipe does not
-    /// show it.
+    /// The number of sessions that had an item in the last minute, without those that are known to
+    /// have ended. `None` if the recipe does not show it.
     pub consumers: Option<u32>,
     /// Up to 60 depths at equal intervals, the newest last. The interval grows from one second to
     /// four.

@@ -404,7 +404,7 @@ fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         };
 
-        if flow.is_working_off(last, &state.thresholds) {
+        if flow.is_working_off(last) {
             continue;
         }
 

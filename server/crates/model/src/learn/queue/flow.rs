@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use zooscope_protocol::{Item, Timestamp, Zxid};
 
+use super::course::BacklogCourse;
 use super::growth::QueueGrowth;
 use super::head::HeadItem;
 use super::rhythm::QueueRhythm;
@@ -29,6 +30,7 @@ pub(crate) struct QueueFlow {
     /// The start of the oldest claim, and the size of the backlog at the moment when that claim
     /// became the oldest.
     pub(super) oldest_claim: Option<(Timestamp, u32)>,
+    pub(crate) course: BacklogCourse,
     pub(crate) growth: QueueGrowth,
     pub(super) head: Option<HeadItem>,
 }
@@ -48,6 +50,7 @@ impl QueueFlow {
         if let Some((_, backlog)) = &mut self.oldest_claim {
             *backlog = backlog.saturating_add_signed(shift.backlog);
         }
+        self.course.shift(shift);
         self.growth.shift(shift);
         self.rhythm.shift(shift);
     }
@@ -65,6 +68,7 @@ impl QueueFlow {
         let previous = self.samples.back();
         let departures =
             previous.map_or(0, |previous| sample.deleted.wrapping_sub(previous.deleted));
+        self.course.update(sample, departures > 0, growing_s);
         self.growth.update(sample, departures > 0, growing_s);
         self.samples.push_back(sample);
 

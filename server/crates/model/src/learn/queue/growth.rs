@@ -71,13 +71,6 @@ impl QueueGrowth {
         }
     }
 
-    /// The first and the highest low, once the lows have risen twice. A single burst raises them
-    /// once.
-    pub(super) fn rising(&self) -> Option<(Sample, Sample)> {
-        let rise = self.rise?;
-        (rise.steps >= 2 && !rise.has_paused).then_some((rise.first, rise.highest))
-    }
-
     /// Whether the lows are rising, but not yet for long enough to count as steady growth.
     pub(crate) fn is_unconfirmed(&self) -> bool {
         self.rise.is_some_and(|rise| rise.steps > 0) && self.steady().is_none()

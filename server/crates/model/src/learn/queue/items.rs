@@ -33,6 +33,7 @@ impl Observations {
                     (record.tracker).count_deletions(&queue, &names, change, has_events);
                     let mut events = record.tracker.update(&queue, &names, change);
                     record.follow_returns(&queue, &mut events, change, &self.actions);
+                    record.note_lost_claims(&events, change);
                     events
                 }
                 // The queue is no longer recognised, because its last items have left.
@@ -135,6 +136,19 @@ impl Observations {
 }
 
 impl QueueRecord {
+    /// Remembers the owner of each claim that has ended while its item stayed. The console learns
+    /// only later whether the owner's session has expired.
+    fn note_lost_claims(&mut self, events: &[ItemEvent], change: &Change<'_>) {
+        for event in events {
+            if let ItemEvent::Returned { claim, .. } = event
+                && let Some(znode) = change.old_tree.get(&claim.path)
+                && let Some(session) = znode.stat().owner()
+            {
+                self.consumers.note_lost_claim(session, claim.czxid);
+            }
+        }
+    }
+
     /// Finds the returning items in one change, and marks the arrivals that are returns.
     fn follow_returns(
         &mut self,

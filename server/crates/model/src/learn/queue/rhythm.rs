@@ -15,6 +15,8 @@ use crate::tree::thresholds::Thresholds;
 const MIN_BATCH_ITEMS: u32 = 3;
 /// A batch may last this many times as long as its items have waited.
 const MAX_BATCH_FACTOR: u64 = 3;
+/// A pause is no chance if this many items would have left during it, at the pace before it.
+const MIN_MISSED_DEPARTURES: u64 = 8;
 /// The longest time for which the mirror may be disconnected while that time still counts as part
 /// of a pause.
 const MAX_LAPSE_MS: u64 = 10_000;
@@ -276,12 +278,17 @@ impl QueueRhythm {
     }
 
     /// Counts the items that have left since the last long pause, and begins a new [`Run`] after
-    /// such a pause. The previous run was a batch if it had several items, and took at most
-    /// `MAX_BATCH_FACTOR` times as long as the pause after it.
+    /// such a pause. The previous run was a batch if it had several items, took at most
+    /// `MAX_BATCH_FACTOR` times as long as the pause after it, and chance cannot explain that
+    /// pause.
     fn follow_run(&mut self, tick: &QueueTick<'_>) {
         let pause_ms = self.pause_ms();
         if pause_ms >= tick.thresholds.long_pause_ms() {
-            let batch = self.run.filter(|run| run.departures >= MIN_BATCH_ITEMS);
+            let batch = self.run.filter(|run| {
+                let run_ms = run.since.millis_until(tick.at).saturating_sub(pause_ms);
+                let missed = u64::from(run.departures).saturating_mul(pause_ms) / run_ms.max(1);
+                run.departures >= MIN_BATCH_ITEMS && missed >= MIN_MISSED_DEPARTURES
+            });
             let interval_ms = batch.map(|batch| batch.since.millis_until(tick.at));
             self.run = Some(Run {
                 since: tick.at,
