@@ -38,6 +38,7 @@ pub(crate) mod search;
 mod sessions;
 mod statistics;
 mod stuck;
+mod waiting_items;
 mod walk;
 mod znodes;
 
@@ -57,6 +58,9 @@ pub use recipe_trial::{TrialQuery, trial};
 pub use remedies::remedies;
 pub use sessions::{session, sessions};
 pub use statistics::{Statistics, StatisticsQuery, statistics};
+#[cfg(test)]
+pub(crate) use waiting_items::WaitingGroup;
+pub use waiting_items::{WaitingItems, WaitingItemsQuery};
 pub use walk::{NextStoredQuery, SearchPageQuery, StoredQuery, StoredZnode, TreeQuery};
 pub use znodes::{children, children_after, node, part_of};
 

@@ -10,7 +10,10 @@ use zooscope_model::contention::{
 };
 use zooscope_model::explanation::Past;
 use zooscope_model::family_pattern;
-use zooscope_model::sums::{SumsRange, queue_figures, queue_history, widen_waits};
+use zooscope_model::sums::{
+    SumsRange, figures_with_waiting, queue_figures, queue_history, widen_waits,
+};
+use zooscope_model::views::{WaitingItems, WaitingItemsQuery};
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::request::{
     BacklogProfileRequest, ContentionProfileRequest, ContentionRequest, FamilyStatisticsRequest,
@@ -253,10 +256,14 @@ impl Read for FamilyStatisticsRequest {
 impl Read for QueueHistoryRequest {
     async fn answer(self, source: Source) -> Result<QueueHistory, Refusal> {
         let times = time_range(&source, self.from, self.to)?;
+        let waiting = waiting_items(&source, &self.path, times);
 
         let answer = with_sums(&source, move |read| {
             let sums = read(times, Scope::Queue(&self.path))?;
-            Ok(queue_history(&sums, &self.path))
+            Ok(QueueHistory {
+                figures: figures_with_waiting(&sums, &self.path, &waiting),
+                ..queue_history(&sums, &self.path)
+            })
         });
         answer.await
     }
@@ -307,9 +314,10 @@ impl Read for ItemWaitsRequest {
             false => MAX_READ_ITEMS,
         };
 
+        let waiting = waiting_items(&source, &self.path, (from, to));
         let recorder = source.unredacted.recorder();
-        let waits = recorder.item_waits(self.path.clone(), from, to, max_rows);
-        Ok(widen_waits(&sums, &self.path, waits.await?, from))
+        let waits = recorder.item_waits(self.path.clone(), from, to, max_rows, waiting.clone());
+        Ok(widen_waits(&sums, &self.path, waits.await?, &waiting, from))
     }
 }
 
@@ -426,6 +434,23 @@ fn has_all_attempts(sums: &SumsRange, queue: &ZnodePath) -> bool {
     let figures = queue_figures(sums, queue);
     let details = figures.details.filter(|_| figures.attempts.is_some());
     details.is_some_and(|details| details.recorded_ms >= figures.recorded_ms)
+}
+
+/// Returns the items that still wait in a queue, if the time range ends now.
+fn waiting_items(
+    source: &Source,
+    queue: &ZnodePath,
+    (from, to): (Timestamp, Timestamp),
+) -> WaitingItems {
+    /// A client's "now" has passed when its request arrives.
+    const MAX_DELAY_MS: u64 = 10_000;
+
+    let now = source.visible.now();
+    let ends_now = from <= now && to.millis_until(now) <= MAX_DELAY_MS;
+    match ends_now && source.visible.visibility.can_see_children(queue) {
+        true => source.visible.revision().get(&WaitingItemsQuery(queue)),
+        false => WaitingItems::default(),
+    }
 }
 
 fn present_queue(revision: &VisibleRevision, path: &ZnodePath) -> Option<Box<Queue>> {

@@ -10,12 +10,19 @@ pub(super) struct Sample {
     pub(super) is_lower_bound: bool,
 }
 
-/// Returns the percentiles and the histogram of durations that were observed from start to end.
-pub(super) fn distribution(millis: impl Iterator<Item = u64>) -> (Option<Percentiles>, Vec<u32>) {
-    let samples = Vec::from_iter(millis.map(|millis| Sample {
+/// Returns the percentiles and the histogram of durations that have ended, and of others that still
+/// last.
+pub(super) fn distribution(
+    ended_ms: impl Iterator<Item = u64>,
+    lasting_ms: impl Iterator<Item = u64>,
+) -> (Option<Percentiles>, Vec<u32>) {
+    let ended = ended_ms.map(|millis| (millis, false));
+    let all = ended.chain(lasting_ms.map(|millis| (millis, true)));
+    let samples = Vec::from_iter(all.map(|(millis, is_lower_bound)| Sample {
         millis,
-        is_lower_bound: false,
+        is_lower_bound,
     }));
+
     let counts = histogram(&samples);
     (percentiles(samples), counts)
 }
@@ -77,6 +84,8 @@ mod tests {
 
     #[test]
     fn histogram_includes_zeros() {
-        assert_eq!(distribution([0, 0, 2].into_iter()).1, [2, 0, 1]);
+        let (percentiles, counts) = distribution([0, 0].into_iter(), std::iter::once(2));
+        assert_eq!(counts, [2, 0, 1]);
+        assert_eq!(percentiles.unwrap().lower_bounds_from_ms, Some(2));
     }
 }

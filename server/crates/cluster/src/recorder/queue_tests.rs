@@ -13,6 +13,7 @@ use std::time::Duration;
 use zooscope_host::clock::Clock;
 use zooscope_host::retention::RetentionClock;
 use zooscope_model::sums::queue_history;
+use zooscope_model::views::WaitingItems;
 use zooscope_model::{Input, Record, Revision, Tree};
 use zooscope_protocol::access::redact::{Reader, Unrestricted};
 use zooscope_protocol::history::item_history::{ItemAction, ItemWaits, LeftItem};
@@ -231,7 +232,13 @@ impl Simulation {
 
     async fn waits(&self) -> ItemWaits {
         self.recorder
-            .item_waits(path("/q"), Timestamp(0), self.now(), 50_000)
+            .item_waits(
+                path("/q"),
+                Timestamp(0),
+                self.now(),
+                50_000,
+                WaitingItems::default(),
+            )
             .await
             .unwrap()
     }

@@ -62,6 +62,22 @@ impl Histogram {
         })
     }
 
+    /// Returns the percentiles of a histogram that includes `lower_bounds`, and notes the first
+    /// percentile that falls into a bucket of those.
+    pub(super) fn percentiles_including(&self, lower_bounds: &Self) -> Option<Percentiles> {
+        let all = self.percentiles()?;
+        let is_bound = |millis: &u64| match millis {
+            0 => lower_bounds.zeros > 0,
+            _ => lower_bounds.buckets.contains_key(&bucket_of(*millis)),
+        };
+
+        let chosen = [all.p50_ms, all.p95_ms, all.p99_ms, all.max_ms];
+        Some(Percentiles {
+            lower_bounds_from_ms: chosen.into_iter().find(is_bound),
+            ..all
+        })
+    }
+
     /// Returns the duration with a given rank, where rank 1 is the shortest.
     fn duration_at(&self, rank: u64) -> u64 {
         let mut seen = self.zeros;

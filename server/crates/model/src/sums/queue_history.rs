@@ -1,6 +1,7 @@
 //! Turns the sums of a queue into its charts and its figures.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use zooscope_protocol::history::item_history::ItemWaits;
 use zooscope_protocol::history::queue::{
@@ -9,8 +10,11 @@ use zooscope_protocol::history::queue::{
 };
 use zooscope_protocol::{Timestamp, ZnodePath};
 
-use super::queue_sums::{AttemptSums, FieldSums, ItemSums, QueueDetails, QueueSums};
+use super::histogram::Histogram;
+use super::lock_sums::keep_largest;
+use super::queue_sums::{AttemptSums, FieldSums, ItemSums, MAX_PRIORITIES, QueueDetails, QueueSums};
 use super::range::{ClientName, SumsRange};
+use crate::views::WaitingItems;
 
 const MAX_COLUMNS: u64 = 120;
 
@@ -48,8 +52,18 @@ pub fn queue_history(range: &SumsRange, queue: &ZnodePath) -> QueueHistory {
     }
 }
 
-/// Returns the totals of a queue in the whole range.
+/// Returns the totals of a queue in the whole range, with only the waits that have ended.
 pub fn queue_figures(range: &SumsRange, queue: &ZnodePath) -> QueueFigures {
+    figures_with_waiting(range, queue, &WaitingItems::default())
+}
+
+/// Returns the totals of a queue in the whole range. The waits in their details include the ages of
+/// the items that still wait at its end, as lower bounds.
+pub fn figures_with_waiting(
+    range: &SumsRange,
+    queue: &ZnodePath,
+    waiting: &WaitingItems,
+) -> QueueFigures {
     let mut sums = Sums::default();
     for cell in range.queue_cells(queue) {
         sums.add(&cell.sums);
@@ -72,7 +86,7 @@ pub fn queue_figures(range: &SumsRange, queue: &ZnodePath) -> QueueFigures {
         returned: sums.returned(),
         mean_wait_ms: items.and_then(mean_wait_ms),
         attempts: items.and(sums.attempts).map(attempt_figures),
-        details: sums.details.as_deref().map(detail_figures),
+        details: sums.details.map(|it| detail_figures(&it, waiting)),
     }
 }
 
@@ -82,6 +96,7 @@ pub fn widen_waits(
     range: &SumsRange,
     queue: &ZnodePath,
     waits: ItemWaits,
+    waiting: &WaitingItems,
     from: Timestamp,
 ) -> ItemWaits {
     /// The sums and the recording of items do not begin at the same moment.
@@ -96,7 +111,7 @@ pub fn widen_waits(
     });
     let covered_ms = since.millis_until(range.until).saturating_sub(lost.sum());
 
-    let figures = queue_figures(range, queue);
+    let figures = figures_with_waiting(range, queue, waiting);
     let lacks_items =
         waits.since.is_none() || since > from && figures.recorded_ms > covered_ms + TOLERANCE_MS;
     let ends = [figures.finished, figures.removed, figures.unknown_ends];
@@ -173,7 +188,46 @@ fn attempt_figures(sums: AttemptSums) -> AttemptFigures {
     }
 }
 
-fn detail_figures(details: &QueueDetails<ClientName>) -> QueueDetailFigures {
+fn priority_figures(
+    details: &QueueDetails<ClientName>,
+    waiting: &WaitingItems,
+) -> Vec<PriorityFigures> {
+    // Each priority has the numbers of its taken and its waiting items, and their total time.
+    let ended = details.priorities.iter();
+    let ended = ended.map(|(priority, sums)| (*priority, (sums.count, 0, sums.total_ms)));
+    let mut priorities: BTreeMap<i64, (u64, u64, u64)> = ended.collect();
+
+    for group in &waiting.0 {
+        if let Some(priority) = group.priority {
+            let (_, count, total_ms) = priorities.entry(priority).or_default();
+            *count += group.count as u64;
+            *total_ms = total_ms.saturating_add(group.age_ms.saturating_mul(group.count as u64));
+        }
+    }
+    keep_largest(&mut priorities, MAX_PRIORITIES, |it| it.0 + it.1);
+
+    let priorities = priorities.into_iter();
+    Vec::from_iter(
+        priorities.map(|(priority, (count, waiting, total_ms))| PriorityFigures {
+            priority,
+            count,
+            waiting,
+            mean_wait_ms: total_ms / (count + waiting).max(1),
+        }),
+    )
+}
+
+fn detail_figures(
+    details: &QueueDetails<ClientName>,
+    waiting: &WaitingItems,
+) -> QueueDetailFigures {
+    let mut ages = Histogram::default();
+    for age_ms in waiting.ages_ms() {
+        ages.add(age_ms);
+    }
+    let mut waits = details.waits.clone();
+    waits.merge(&ages);
+
     let mut consumers = Vec::from_iter(&details.consumers);
     consumers.sort_by_key(|(_, sums)| Reverse(sums.busy_ms));
     let mut locks = Vec::from_iter(&details.inner_locks);
@@ -181,21 +235,15 @@ fn detail_figures(details: &QueueDetails<ClientName>) -> QueueDetailFigures {
 
     QueueDetailFigures {
         recorded_ms: details.recorded_ms,
-        waited: details.waits.percentiles(),
-        waited_histogram: details.waits.bars(),
+        waited: waits.percentiles_including(&ages),
+        waited_histogram: waits.bars(),
         attempted: details.attempts.percentiles(),
         attempted_histogram: details.attempts.bars(),
         consumers: Vec::from_iter(consumers.into_iter().map(|(name, sums)| ConsumerFigures {
             name: name.to_string(),
             attempts: attempt_figures(*sums),
         })),
-        priorities: Vec::from_iter(details.priorities.iter().map(|(priority, sums)| {
-            PriorityFigures {
-                priority: *priority,
-                count: sums.count,
-                mean_wait_ms: sums.total_ms / sums.count.max(1),
-            }
-        })),
+        priorities: priority_figures(details, waiting),
         inner_locks: Vec::from_iter(locks.into_iter().map(|(lock, sums)| InnerLockFigures {
             lock: lock.clone(),
             turns: sums.turns,
@@ -222,5 +270,47 @@ fn field_figures(name: &str, field: &FieldSums) -> FieldFigures {
         field: name.to_owned(),
         recorded_ms: field.recorded_ms,
         values,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sums::queue_sums::WaitSums;
+    use crate::views::WaitingGroup;
+
+    #[test]
+    fn starving_items_raise_the_waits_as_lower_bounds() {
+        let mut details = QueueDetails::<ClientName>::default();
+        for _ in 0..100 {
+            details.waits.add(2_000);
+        }
+        let urgent = WaitSums {
+            count: 100,
+            total_ms: 200_000,
+        };
+        details.priorities.insert(10, urgent);
+        let starving = WaitingItems(vec![WaitingGroup {
+            age_ms: 300_000,
+            priority: Some(200),
+            count: 46,
+        }]);
+
+        let ended = detail_figures(&details, &WaitingItems::default());
+        assert_eq!(ended.waited.unwrap().lower_bounds_from_ms, None);
+
+        let figures = detail_figures(&details, &starving);
+        let waited = figures.waited.unwrap();
+        assert!(
+            waited.p50_ms < 2_100 && waited.p95_ms > 280_000,
+            "{waited:?}"
+        );
+        assert_eq!(waited.lower_bounds_from_ms, Some(waited.p95_ms));
+
+        let priorities = figures.priorities.iter();
+        assert_eq!(
+            Vec::from_iter(priorities.map(|it| (it.count, it.waiting, it.mean_wait_ms))),
+            [(100, 0, 2_000), (0, 46, 300_000)]
+        );
     }
 }

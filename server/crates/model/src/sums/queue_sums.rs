@@ -13,7 +13,7 @@ use super::lock_sums::keep_largest;
 use crate::revision::{ItemOutcome, StepKind};
 
 const MAX_CONSUMERS: usize = 200;
-const MAX_PRIORITIES: usize = 20;
+pub(super) const MAX_PRIORITIES: usize = 20;
 const MAX_INNER_LOCKS: usize = 8;
 const MAX_VALUES: usize = 10;
 /// While sums are added up, a field that reaches this many values loses the smaller half of them.

@@ -45,6 +45,7 @@ mod meanings;
 mod private_members;
 mod properties;
 mod queue_advice;
+mod queue_course;
 mod queue_growth;
 mod queue_rates;
 mod queue_states;

@@ -104,6 +104,8 @@ pub struct ItemWaits {
     /// The items to plot, at most 2,000, the oldest first. If there are more, items that came back
     /// and the longest waits are preferred, and the rest are sampled.
     pub dots: Vec<ItemDot>,
+    /// If the range ends now, the waits include the ages of the items that still wait, as lower
+    /// bounds.
     pub waited: Option<Percentiles>,
     /// The number of waits by duration, in the buckets of
     /// [`LockDurations`](crate::history::LockDurations).

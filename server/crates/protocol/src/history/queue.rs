@@ -103,7 +103,8 @@ pub struct QueueDetailFigures {
     /// How much of the range the details cover. It is less than the `recorded_ms` of the totals if
     /// the details of some intervals were not kept.
     pub recorded_ms: u64,
-    /// The times from when an item was due until it was first taken.
+    /// The times from when an item was due until it was first taken. If the range ends now, they
+    /// include the ages of the items that still wait, as lower bounds.
     pub waited: Option<Percentiles>,
     /// The number of waits by duration, in the buckets of
     /// [`LockDurations`](crate::history::LockDurations).
@@ -167,6 +168,11 @@ pub struct PriorityFigures {
     pub priority: i64,
     /// The number of items that were first taken.
     pub count: u64,
+    /// The number of items that still wait, if the range ends now. It is an estimate in a queue of
+    /// more than 5,000 items.
+    #[serde(default)]
+    pub waiting: u64,
+    /// The mean wait of all these items. It is a lower bound while some still wait.
     pub mean_wait_ms: u64,
 }
 

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 
+use zooscope_model::views::WaitingItems;
 use zooscope_protocol::history::item_history::{ItemDot, ItemRemoval, ItemWaits};
 use zooscope_protocol::{Refusal, Timestamp, ZnodePath};
 
@@ -16,7 +17,8 @@ use crate::recorder::row::Row;
 
 impl Recorder {
     /// Returns the waiting times of the items that left the queue between `from` and `to`. Hidden
-    /// items are included. At most `max_rows` are read, the newest first.
+    /// items are included. At most `max_rows` are read, the newest first. The distribution also has
+    /// the ages of the `waiting` items.
     ///
     /// # Errors
     /// If a file cannot be read. A damaged file is set aside, and causes no error.
@@ -26,6 +28,7 @@ impl Recorder {
         from: Timestamp,
         to: Timestamp,
         max_rows: usize,
+        waiting: WaitingItems,
     ) -> Result<ItemWaits, Refusal> {
         self.read(move |periods| {
             let mut count = 0;
@@ -42,8 +45,10 @@ impl Recorder {
                 ControlFlow::Continue(())
             })?;
 
-            let (waited, waited_histogram) =
-                distribution(dots.iter().map(|dot: &ItemDot| dot.wait_ms));
+            let (waited, waited_histogram) = distribution(
+                dots.iter().map(|dot: &ItemDot| dot.wait_ms),
+                waiting.ages_ms(),
+            );
             Ok(ItemWaits {
                 since,
                 is_summed: false,
