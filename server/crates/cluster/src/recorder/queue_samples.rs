@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use rusqlite::Connection;
 use zooscope_model::sums::{QueueSums, SumsRange};
 use zooscope_model::{ClusterState, Revision, views};
-use zooscope_protocol::access::redact::Unrestricted;
+use zooscope_protocol::access::redact::{Masks, Redact as _, Unrestricted};
 use zooscope_protocol::history::Direction;
 use zooscope_protocol::{Queue, Timestamp, ZnodePath};
 
@@ -49,6 +49,7 @@ impl QueueSampler {
         &mut self,
         file: &RecordingFile,
         revision: &Revision,
+        masks: &Masks,
         at: Timestamp,
     ) -> rusqlite::Result<()> {
         let mut gone = std::mem::take(&mut self.0);
@@ -56,6 +57,7 @@ impl QueueSampler {
         for mut queue in views::all_queues(revision).filter_map(|it| views::queue(revision, it)) {
             // The depths of the trend are in the sums.
             queue.trend.clear();
+            queue.findings.redact(masks);
 
             let Some((earlier, since)) = gone.remove(&queue.path) else {
                 changed.push((Novelty::Findings, at, queue));

@@ -191,7 +191,7 @@ impl RecordingThread {
     pub(crate) fn sample_queues(&mut self) -> Result<(), Error> {
         self.settle_due_items();
         match &mut self.recording {
-            Some(recording) => recording.sample_queues(self.seen_until),
+            Some(recording) => recording.sample_queues(self.seen_until, &self.context),
             None => Ok(()),
         }
     }
@@ -247,7 +247,7 @@ impl RecordingThread {
 
         if self.ticks < TICKS_WITH_ALL_SAMPLES || self.ticks.is_multiple_of(TICKS_PER_QUEUE_SAMPLE)
         {
-            recording.sample_queues(self.seen_until)?;
+            recording.sample_queues(self.seen_until, &self.context)?;
         }
 
         recording.write_counts();

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use zooscope_model::{CountedTurn, RecordedChanges, Revision, ZnodeChange};
+use zooscope_protocol::access::redact::Masks;
 use zooscope_protocol::fact::gap::GapCause;
 use zooscope_protocol::{PathPattern, SessionId, Timestamp, ZnodePath};
 
@@ -84,7 +85,7 @@ impl Recording {
             queues: QueueSampler::default(),
             counts: BTreeMap::new(),
         };
-        recording.sample_queues(since)?;
+        recording.sample_queues(since, context)?;
         recording.file.commit(since)?;
         recording.first_size = recording.file.size()?;
         Ok(recording)
@@ -123,8 +124,9 @@ impl Recording {
         Ok(())
     }
 
-    pub(super) fn sample_queues(&mut self, at: Timestamp) -> Result<(), Error> {
-        Ok(self.queues.write_round(&self.file, &self.revision, at)?)
+    pub(super) fn sample_queues(&mut self, at: Timestamp, context: &Context) -> Result<(), Error> {
+        let masks = Masks(context.masks.clone());
+        Ok((self.queues).write_round(&self.file, &self.revision, &masks, at)?)
     }
 
     pub(super) fn is_full(&self, max_mib: u32, now: Timestamp) -> Result<bool, Error> {
