@@ -1,6 +1,6 @@
 //! The sentences on the page of a queue, and the story of an item.
 
-use zooscope_protocol::finding::items::several_poison_items;
+use zooscope_protocol::finding::items::{MAX_REPORTED_ITEMS, several_poison_items};
 use zooscope_protocol::history::TimeBounds;
 use zooscope_protocol::history::item_history::{ItemAction, LeftItem};
 use zooscope_protocol::{ActionKind, FindingCode, Queue, QueueKind, QueueState, Timestamp};
@@ -20,7 +20,7 @@ pub fn queue_sentence(queue: &Queue) -> String {
             let count = findings
                 .filter(|it| it.code() == FindingCode::PoisonLoop)
                 .count();
-            return several_poison_items(count)
+            return several_poison_items(count, MAX_REPORTED_ITEMS)
                 .unwrap_or_else(|| "One item keeps coming back".to_owned());
         }
         Some(QueueState::Stopped) => "No item is leaving this queue",

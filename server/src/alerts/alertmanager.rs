@@ -290,10 +290,15 @@ mod tests {
     use zooscope_cluster::IncidentRecord;
     use zooscope_protocol::PathPattern;
     use zooscope_protocol::access::redact::{Masks, Unrestricted};
+    use zooscope_protocol::fact::backlog_cause::{BacklogCause, FieldValues};
+    use zooscope_protocol::fact::cause::Part;
+    use zooscope_protocol::finding::diagnosis::QueueDiagnosis;
     use zooscope_protocol::finding::holds::HoldStart;
-    use zooscope_protocol::history::problem::{Blocker, ProblemClient};
+    use zooscope_protocol::finding::queues::QueueGrows;
+    use zooscope_protocol::history::problem::{Blocker, Cause, ProblemClient};
     use zooscope_protocol::{FindingCode, Zxid};
 
+    use super::super::message::Format;
     use super::super::tests::{addresses, alert, holder_in_pod, incident, receiver};
     use super::*;
 
@@ -427,6 +432,59 @@ mod tests {
             states(&alerts(&[&open, &queue])),
             [("warning", true), ("warning", false)]
         );
+    }
+
+    #[test]
+    fn values_of_items_obey_masks_and_are_no_labels() {
+        let queue = ZnodePath::parse("/jobs").unwrap();
+        let cause = BacklogCause::SlowItems {
+            values: Some(FieldValues {
+                queue: queue.clone(),
+                field: "tenant".to_owned(),
+                values: vec!["*canary*`\n<!here>".to_owned()],
+            }),
+            usual_ms: 100,
+            slow_ms: 600,
+            part: Part::default(),
+        };
+        let fact = QueueGrows {
+            since: Timestamp(0),
+            until: NOW,
+            added: 60,
+            removed: 30,
+            is_too_long: false,
+            protection: None,
+            diagnosis: QueueDiagnosis {
+                cause: Some(cause),
+                sources: vec![queue.clone()],
+                ..QueueDiagnosis::default()
+            },
+        };
+        let finding = Finding::new(fact, Severity::Warn, FindingScope::Queue(queue), Vec::new());
+        let record = IncidentRecord::new(7, &Cause::alone(finding), Timestamp(1_000));
+
+        let bodies = |reader: &dyn Reader| {
+            let notification = Notification::new("prod", &alert(&record), reader, NOW);
+            let message = notification.message(&addresses());
+            [
+                message.body(Format::Slack),
+                message.body(Format::Json),
+                body(&alerts_for(&receiver(), reader, &[&record])),
+            ]
+        };
+
+        let plain = bodies(&Unrestricted);
+        assert!(plain.iter().all(|it| it.contains("canary")), "{plain:?}");
+        assert!(plain[0].contains("`*canary*' &lt;!here&gt;`"), "{plain:?}");
+
+        let masks = Masks(vec![PathPattern::parse("/jobs/entries/*").unwrap()]);
+        for masked in bodies(&masks) {
+            assert!(masked.contains("tenant (masked)"), "{masked}");
+            assert!(!masked.contains("canary"), "{masked}");
+        }
+
+        let labels = &series("prod", &[alert(&record)], &Unrestricted)[0].labels;
+        assert!(!format!("{labels:?}").contains("canary"));
     }
 
     #[test]

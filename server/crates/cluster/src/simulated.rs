@@ -82,7 +82,7 @@ impl SimulatedCluster {
         })
     }
 
-    /// Starts adding up how long clients wait for locks and hold them. `first_read` is the time at
+    /// Starts adding up the turns at locks and the items of queues. `first_read` is the time at
     /// which the test will first read the sums. Earlier periods are kept only at the resolution
     /// that a reader would get at that time.
     pub fn add_up_turns(&mut self, first_read: Timestamp) {
@@ -140,8 +140,15 @@ impl SimulatedCluster {
 
         self.writer.tick();
         self.count_turns();
-        if self.revisions.is_some() && self.mirror.current().overloaded_locks().next().is_some() {
-            self.summary().explain_overloads(instant);
+        if self.revisions.is_some() {
+            // Saving the sums at each tick would be slow, so they are saved only for a reader.
+            let revision = self.mirror.current();
+            if revision.overloaded_locks().next().is_some()
+                || !revision.queues_to_explain().is_empty()
+            {
+                self.summary.sums.save(Duration::ZERO);
+            }
+            self.summary.explain_problems(instant);
         }
         self.monitor
             .sample(&self.mirror.current(), ClockReading { instant, time });

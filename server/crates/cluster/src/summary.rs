@@ -1,9 +1,9 @@
 //! Saves the compact data that is kept longer than the recording of single holds, once it is due.
 
+mod explanations;
 mod lessons;
 mod load;
 mod marks;
-mod overloads;
 mod queries;
 mod released_holders;
 pub(crate) mod servers;
@@ -50,7 +50,7 @@ pub struct Summary {
     /// When the states of the ensemble were last saved. The mutex is held during a save, which
     /// keeps the states in order.
     servers_saved_at: Mutex<Option<Instant>>,
-    /// When [`Self::explain_overloads`] last ran its analysis.
+    /// When [`Self::explain_problems`] last explained the locks.
     explained_at: Mutex<Option<Instant>>,
 }
 
@@ -131,7 +131,7 @@ impl Summary {
         self.save_marks();
         self.save_servers(SAVE_INTERVAL);
         self.save_revision(&self.mirror.current(), Instant::now());
-        self.explain_overloads(Instant::now());
+        self.explain_problems(Instant::now());
     }
 
     /// Saves the data that is due for saving. `revision` must be the newest revision at the time

@@ -15,7 +15,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use zooscope_protocol::fact::wait_cause::WaitCause;
 use zooscope_protocol::{Confidence, LockKind, Timestamp, ZnodePath};
 
 use crate::learn::families::Families;
@@ -32,6 +31,7 @@ mod actions;
 pub(crate) mod baseline;
 mod change_counts;
 pub(crate) mod endings;
+pub(crate) mod explanations;
 pub(crate) mod families;
 mod handovers;
 pub(crate) mod lessons;
@@ -48,6 +48,7 @@ mod zxid_ages;
 pub(crate) use actions::RecentActions;
 pub(crate) use change_counts::ChangeCounts;
 use endings::Endings;
+use explanations::Explanations;
 use handovers::Handovers;
 use lock::clients::LockClients;
 pub(crate) use lock::failed_attempts::{FailedAttempts, MIN_WAIT_MS, Timeouts};
@@ -95,8 +96,7 @@ pub(crate) struct Observations {
     /// Whether the mirror has no recursive watch, whose events name even the znodes that are gone
     /// before they are read.
     pub(crate) lacks_events: bool,
-    /// The reason why clients wait, for some of the overloaded locks.
-    pub(crate) wait_causes: Arc<BTreeMap<ZnodePath, WaitCause>>,
+    pub(crate) explanations: Arc<Explanations>,
     pub(crate) missing_sessions: Arc<MissingSessions>,
     /// The recent changes in each directory. This is `None` while the mirror is not live.
     pub(crate) change_counts: Option<ChangeCounts>,

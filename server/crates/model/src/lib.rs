@@ -18,6 +18,7 @@ pub mod views;
 
 pub use judge::findings::left_over_locks;
 pub use judge::lessons::{RunningStall, StallPeriod};
+pub use learn::explanations::{ExplainedQueue, Explanations};
 pub use learn::lessons::{Lessons, PathLessons};
 pub use learn::released_holders::{ReleasedHolder, UnlockChain};
 pub use learn::{CountedTurn, TurnOutcome};

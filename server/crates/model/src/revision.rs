@@ -5,11 +5,12 @@
 //! the *restricted* revision for a reader whose policy hides or masks paths, and `visibility` and
 //! `waiters` answer queries without revealing what is hidden.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
-use zooscope_protocol::{ClusterInfo, Member, SessionId, Timestamp, ZnodePath};
+use zooscope_protocol::{ClusterInfo, FindingCode, Member, SessionId, Timestamp, ZnodePath};
 
 use crate::judge::findings::Findings;
 use crate::judge::wait_graph::{KnownDeadlocks, WaitAnalysis, Waits};
@@ -148,6 +149,17 @@ impl Revision {
         let full = self.full();
         full.findings
             .get_or_init(|| Findings::of(&full.state, full.wait_analysis()))
+    }
+
+    /// Returns the queues whose findings can carry a cause. They include hidden queues.
+    pub fn queues_to_explain(&self) -> BTreeSet<&ZnodePath> {
+        const CODES: [FindingCode; 2] = [FindingCode::QueueGrows, FindingCode::PoisonLoop];
+
+        let findings = self.findings().all.iter();
+        findings
+            .filter(|finding| CODES.contains(&finding.code()))
+            .filter_map(|finding| finding.about.path())
+            .collect()
     }
 
     /// Returns the visible findings, grouped by cause. Unlike the findings, the groups are computed

@@ -8,7 +8,6 @@ use imbl::ordmap::DiffItem;
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::fact::NameSources;
 use zooscope_protocol::fact::protection::Protection;
-use zooscope_protocol::fact::wait_cause::WaitCause;
 use zooscope_protocol::tree::location::Location;
 use zooscope_protocol::tree::lock::KindEvidence;
 use zooscope_protocol::{
@@ -16,6 +15,7 @@ use zooscope_protocol::{
     SessionId, Timestamp, ZnodePath, Zxid,
 };
 
+use crate::learn::explanations::Explanations;
 use crate::learn::families::Family;
 use crate::learn::lessons::Lessons;
 use crate::learn::rate_meter::RateMeter;
@@ -150,18 +150,24 @@ impl ClusterState {
         }
     }
 
-    /// Returns the locks at which clients have kept timing out for at least a minute, each with the
-    /// time at which the timeouts began. These locks may soon get a finding.
-    pub fn overloaded_locks(&self) -> impl Iterator<Item = (&ZnodePath, Timestamp)> {
+    /// Returns the locks at which clients have kept timing out for at least a minute. These locks
+    /// may soon get a finding.
+    pub fn overloaded_locks(&self) -> impl Iterator<Item = &ZnodePath> {
         let locks = self.observations.locks.checked();
         locks
             .filter_map(|(path, record)| Some((path, record.track.overload.as_ref()?.since)))
             .filter(|(_, since)| self.seconds_since(*since) >= 60)
+            .map(|(path, _)| path)
     }
 
-    /// Returns the causes that the last `Input::WaitCauses` has set.
-    pub fn wait_causes(&self) -> &BTreeMap<ZnodePath, WaitCause> {
-        &self.observations.wait_causes
+    /// Returns the explanations that the last `Input::Explanations` has set.
+    pub fn explanations(&self) -> &Explanations {
+        &self.observations.explanations
+    }
+
+    /// Returns the number of items in a queue that were due and not taken at the last tick.
+    pub fn waiting_items(&self, queue: &ZnodePath) -> Option<u32> {
+        self.observations.flow(queue)?.backlog()
     }
 
     /// Acquisitions per second. `None` if they have not been measured.

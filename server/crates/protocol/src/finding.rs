@@ -16,6 +16,7 @@ pub mod application_members;
 pub mod application_work;
 pub mod console;
 pub mod deadlocks;
+pub mod diagnosis;
 pub mod directories;
 pub mod ensemble;
 pub mod holders;

@@ -1,6 +1,5 @@
 //! The newest revision of the tree: [`Writer`] publishes it, [`Mirror`] reads it.
 
-use std::collections::BTreeMap;
 use std::sync::mpsc::SyncSender;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -10,15 +9,14 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use zooscope_host::clock::{Clock, ClockReading};
 use zooscope_model::{
-    CommitMarker, Declarations, Difference, DifferenceKind, Input, Lessons, Record, ReleasedHolder,
-    Revision, SessionReport, StallPeriod, Tree, Znode, diff,
+    CommitMarker, Declarations, Difference, DifferenceKind, Explanations, Input, Lessons, Record,
+    ReleasedHolder, Revision, SessionReport, StallPeriod, Tree, Znode, diff,
 };
 use zooscope_protocol::cluster::connection_test::ConnectCause;
 use zooscope_protocol::cluster::files::{Opening, OpeningStage};
 use zooscope_protocol::cluster::memory::Oversize;
 use zooscope_protocol::fact::limit::Lesson;
 use zooscope_protocol::fact::mirror_error::{MirrorError, MirrorErrorCode};
-use zooscope_protocol::fact::wait_cause::WaitCause;
 use zooscope_protocol::fact::{Statement, Verbatim};
 use zooscope_protocol::history::event::EventNote;
 use zooscope_protocol::tree::location::Location;
@@ -587,11 +585,11 @@ impl Mirror {
         });
     }
 
-    /// Replaces the main causes of waiting at the overloaded locks. See [`Input::WaitCauses`].
-    pub(crate) fn set_wait_causes(&self, causes: BTreeMap<ZnodePath, WaitCause>) {
+    /// Replaces the explanations of locks and queues. See [`Input::Explanations`].
+    pub(crate) fn set_explanations(&self, explanations: Explanations) {
         self.publish(|newest| {
-            (*newest.wait_causes() != causes)
-                .then(|| newest.apply(Input::WaitCauses(causes), self.clock().now()))
+            (*newest.explanations() != explanations)
+                .then(|| newest.apply(Input::Explanations(explanations), self.clock().now()))
         });
     }
 

@@ -337,15 +337,8 @@ fn row(
         .filter(|blocker| blocker.end.is_some())
         .cloned()
         .collect();
-    let mut sentence = sentence(&cause.finding, state, &blockers);
-    let mut summary = summary(&cause, state, &blockers);
-    if let Some(count) = cause.poison_count() {
-        sentence = format!("{count}. {sentence}");
-        summary = Summary {
-            headline: vec![count.into()],
-            detail: vec![summary.text(moment.time).into()],
-        };
-    }
+    let sentence = sentence(&cause.finding, state, &blockers);
+    let summary = summary(&cause, state, &blockers);
     let recap = recap(&cause.finding, state, &blockers);
     let (blocker, blocking_client) = blocker(&cause, state, &blockers);
 
@@ -544,7 +537,6 @@ mod tests {
     use zooscope_protocol::fact::{Client, NameSources};
     use zooscope_protocol::finding::holders::HolderDisconnected;
     use zooscope_protocol::finding::holds::WaitingLong;
-    use zooscope_protocol::finding::items::{PoisonLoop, RetryEvidence};
     use zooscope_protocol::{FindingScope, Severity, ZnodePath};
 
     use super::*;
@@ -612,37 +604,6 @@ mod tests {
         assert_eq!(rows[1].began, Some(Timestamp(0)));
         assert_eq!(rows[1].blocker, None, "a waiter is no blocker");
         assert_eq!(rows[3].sentence, "old waited a long time for this lock.");
-    }
-
-    #[test]
-    fn several_poison_items_are_counted() {
-        let queue = ZnodePath::parse("/q").unwrap();
-        let poison = |name: &str| {
-            let item = queue.child(name).unwrap();
-            let fact = PoisonLoop {
-                item: (&item).into(),
-                min_retries: 5,
-                since: Timestamp(0),
-                evidence: RetryEvidence::Claims,
-                is_immovable: false,
-            };
-            Finding::new(
-                fact,
-                Severity::Warn,
-                FindingScope::Queue(queue.clone()),
-                vec![item],
-            )
-        };
-
-        let one = Cause::alone(poison("a"));
-        let mut three = one.clone();
-        three.symptoms = vec![poison("b"), poison("c")];
-
-        for (cause, start) in [(one, "a "), (three, "3 items keep coming back. a ")] {
-            let row = rows(vec![cause], &[], NOW).remove(0);
-            assert!(row.sentence.starts_with(start), "{}", row.sentence);
-            assert!(row.summary.text(NOW.time).starts_with(start));
-        }
     }
 
     #[test]

@@ -28,6 +28,7 @@ mod leaders;
 mod libraries;
 mod locks;
 mod queue_advice;
+mod queue_diagnosis;
 mod queues;
 mod sizes;
 mod two_holders;

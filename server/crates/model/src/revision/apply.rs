@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use zooscope_protocol::fact::limit::Lesson;
-use zooscope_protocol::fact::wait_cause::WaitCause;
 use zooscope_protocol::tree::location::Location;
 use zooscope_protocol::{
     ClusterInfo, ClusterStatus, Finding, FindingFact, RevisionId, SessionId, Timestamp, ZnodePath,
@@ -14,6 +13,7 @@ use zooscope_protocol::{
 
 use super::Revision;
 use crate::judge::lessons::StallPeriod;
+use crate::learn::explanations::Explanations;
 use crate::learn::lessons::Lessons;
 use crate::learn::released_holders::ReleasedHolder;
 use crate::learn::{Change, LockRecord};
@@ -73,9 +73,9 @@ pub enum Input<'a> {
     ReleasedHolders(Vec<ReleasedHolder>),
     /// The locations of these sessions have changed. `None` removes a location.
     Locations(Vec<(SessionId, Option<Location>)>),
-    /// The main cause of the waiting at each [overloaded lock](ClusterState::overloaded_locks).
-    /// These causes replace the earlier ones.
-    WaitCauses(BTreeMap<ZnodePath, WaitCause>),
+    /// The explanations of [overloaded locks](ClusterState::overloaded_locks) and of
+    /// [queues](Revision::queues_to_explain). They replace the earlier ones.
+    Explanations(Explanations),
 }
 
 /// The paths that an input has caused to be examined again.
@@ -229,7 +229,7 @@ impl Revision {
                 self.state.released_holders = Arc::new(holders);
                 self.follow_released_holders(true, |_| true);
             }
-            Input::WaitCauses(causes) => self.state.observations.wait_causes = Arc::new(causes),
+            Input::Explanations(all) => self.state.observations.explanations = Arc::new(all),
             Input::Locations(changes) => {
                 for (session, location) in changes {
                     set_entry(&mut self.state.locations, &session, location.map(Arc::new));

@@ -36,7 +36,7 @@ impl Revision {
         let troubled = causes
             .paths()
             .filter(|path| causes.level(path).is_problem());
-        let overloaded = self.overloaded_locks().map(|(path, _)| path);
+        let overloaded = self.overloaded_locks();
         let overloaded = overloaded.filter(|path| !causes.level(path).is_problem());
         troubled
             .chain(overloaded)

@@ -1,6 +1,11 @@
 //! Queues that grow although they have consumers, and queues that only seem to.
 
-use zooscope_model::{Revision, views};
+use zooscope_model::{ExplainedQueue, Explanations, Input, Revision, views};
+use zooscope_protocol::fact::backlog_cause::BacklogCause;
+use zooscope_protocol::fact::cause::Part;
+use zooscope_protocol::history::backlog::{
+    BacklogChange, BacklogExplanation, QueueLoad, QueueNeeds,
+};
 use zooscope_protocol::{ClusterStatus, Finding, FindingCode, Severity, Timestamp};
 
 use crate::support::{assert_contains, at, find, info};
@@ -52,6 +57,41 @@ impl Workload {
         was_reported
     }
 
+    /// Says that consumers left at `since`. Since then, 60 items a minute arrive and 50 leave.
+    fn explain(&mut self, since: Timestamp, until: Option<Timestamp>) {
+        let cause = BacklogCause::FewerConsumers {
+            before: 5,
+            after: 4,
+            part: Part::default(),
+        };
+        let change = BacklogChange {
+            since,
+            until,
+            before: QueueLoad::default(),
+            after: QueueLoad {
+                arrived_per_minute: 60.0,
+                finished_per_minute: 50.0,
+                ..QueueLoad::default()
+            },
+        };
+        let explained = ExplainedQueue {
+            at: self.now.at,
+            waiting: self.now.waiting_items(&at("/q")),
+            explanation: BacklogExplanation::new(vec![cause], Some(change)),
+            needs: Some(QueueNeeds {
+                consumers: 4,
+                consumers_needed: 4.8,
+                ..QueueNeeds::default()
+            }),
+        };
+
+        let explanations = Explanations {
+            queues: [(at("/q"), explained)].into(),
+            ..Explanations::default()
+        };
+        self.now = (self.now).apply(Input::Explanations(explanations), self.now.at);
+    }
+
     fn finding(&self) -> Option<Finding> {
         find(&self.now, FindingCode::QueueGrows)
     }
@@ -85,6 +125,43 @@ fn steady_growth_is_reported_with_its_rate() {
         Some(finding),
         "it changes once in a period"
     );
+}
+
+#[test]
+fn growth_has_the_cause_and_the_period_of_its_change() {
+    let mut queue = Workload::new();
+    let start = queue.now.at;
+    let second = |second: i64| Timestamp(start.0 + second * 1_000);
+
+    queue.run(300, slow_consumer);
+    queue.explain(second(100), None);
+    assert_eq!(queue.finding(), None, "an explanation is no problem");
+
+    queue.run(430, slow_consumer);
+    queue.explain(second(100), None);
+    let finding = queue.finding().unwrap();
+    assert_eq!(finding.began(), Some(second(100)));
+    for text in [
+        "by 10 items per minute: 60 in, 50 out,",
+        "About 74 items are waiting. 4 consumers take items instead of 5.",
+        "It takes 5 consumers to keep up. Find out why the consumers have left",
+    ] {
+        assert_contains(&finding.statement.to_string(), text);
+    }
+
+    queue.explain(second(725), None);
+    let finding = queue.finding().unwrap();
+    assert!(
+        finding.began() < Some(second(100)),
+        "it was reported before"
+    );
+
+    queue.explain(second(-600), Some(second(-300)));
+    assert_contains(
+        &queue.finding().unwrap().statement.to_string(),
+        "to keep up. Add consumers",
+    );
+    assert!(queue.finding().unwrap().began() >= Some(start));
 }
 
 #[test]

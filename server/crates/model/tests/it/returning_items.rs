@@ -82,6 +82,28 @@ fn requeued_item_is_reported_after_five_returns() {
 }
 
 #[test]
+fn poison_items_are_counted_beyond_their_findings() {
+    const ITEMS: u32 = 41;
+    let path = |number: u32| format!("/q/queue-{number:010}");
+    let data = |number: u32| framed(format!("poison {}", number % ITEMS).as_bytes());
+
+    let mut zk = TestTree::default();
+    for number in 0..ITEMS {
+        zk.create(&path(number), 0, &data(number));
+    }
+    let mut now = zk.revision();
+    for number in 0..ITEMS * 5 {
+        zk.delete(&path(number));
+        zk.create(&path(number + ITEMS), 0, &data(number));
+        now = zk.after(&now);
+    }
+
+    let sentence = expect_finding(&now, CODE).statement.to_string();
+    assert_contains(&sentence, "41 items keep coming back. ");
+    assert_contains(&sentence, "why these items fail");
+}
+
+#[test]
 fn dead_letter_ends_the_finding_at_once() {
     let mut queue = FailingQueue::new(b"poison");
     (0..5).for_each(|_| queue.requeue(b"poison"));

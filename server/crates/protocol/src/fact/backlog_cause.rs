@@ -108,7 +108,7 @@ fact!(
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FieldValues {
-    /// The queue from whose items the values were taken.
+    /// The queue from whose items the values were taken, or `/` if they are masked.
     pub queue: ZnodePath,
     pub field: String,
     /// The values, sorted. Empty if the data of the items is masked for the reader.
@@ -149,6 +149,101 @@ impl Redact for FieldValues {
     fn redact(&mut self, reader: &dyn Reader) {
         if !reader.can_see_all_data(&self.queue) {
             self.values.clear();
+            self.queue = ZnodePath::root();
         }
+    }
+}
+
+#[cfg(test)]
+impl BacklogCause {
+    /// Returns each cause while it lasts and after its end, with and without values.
+    pub(crate) fn examples() -> Vec<Self> {
+        use crate::wording::tests::{CLIENT_NAME, DATA, znode};
+
+        let consumer = ClientLabel::new(CLIENT_NAME, vec![znode("jobs")]);
+        let values = FieldValues {
+            queue: znode("jobs"),
+            field: "type".to_owned(),
+            values: vec![DATA.to_owned()],
+        };
+        let (usual_ms, slow_ms) = (400, 2_400);
+
+        let mut examples = Vec::new();
+        for part in Part::EXAMPLES {
+            for values in [None, Some(values.clone())] {
+                examples.extend([
+                    Self::MoreArrivals {
+                        values: values.clone(),
+                        before_per_hour: 1_440,
+                        after_per_hour: 4_320,
+                        part,
+                    },
+                    Self::Burst {
+                        values: values.clone(),
+                        items: 500,
+                        within_ms: 20_000,
+                        part,
+                    },
+                    Self::SlowItems {
+                        values: values.clone(),
+                        usual_ms,
+                        slow_ms,
+                        part,
+                    },
+                    Self::RepeatedWork {
+                        values,
+                        items: Some(41),
+                        percent: 50,
+                        part,
+                    },
+                ]);
+            }
+            examples.extend([
+                Self::FewerConsumers {
+                    before: 5,
+                    after: 2,
+                    part,
+                },
+                Self::SlowConsumers {
+                    consumers: vec![consumer.clone()],
+                    usual_ms,
+                    slow_ms,
+                    part,
+                },
+                Self::LongerAttempts {
+                    before_ms: usual_ms,
+                    after_ms: slow_ms,
+                    part,
+                },
+                Self::Starvation {
+                    priority: 200,
+                    items: 46,
+                    part,
+                },
+                Self::LockWaits {
+                    lock: InnerLock(Some(znode("locks/ledger"))),
+                    percent: 80,
+                    part,
+                },
+                Self::Listing {
+                    short_depth: 100,
+                    short_ms: usual_ms,
+                    long_depth: 9_000,
+                    long_ms: slow_ms,
+                    part,
+                },
+                Self::FewerDepartures {
+                    before_per_hour: 3_600,
+                    after_per_hour: 1_440,
+                    part,
+                },
+                Self::MoreWaiting {
+                    before: 3,
+                    after: 240,
+                    part,
+                },
+            ]);
+        }
+        examples
     }
 }

@@ -1,29 +1,34 @@
 //! Single items of a queue, and the claims on them.
 
 use super::definition::{FindingType, Names, Tense};
+use super::diagnosis::QueueDiagnosis;
 #[cfg(test)]
 use super::examples::{ITEM, SINCE, path, session};
 use super::profile::{Evidence, FindingRole, FixKind, Profile, Threshold};
-use crate::fact::{Client, FactPath, fact};
+#[cfg(test)]
+use crate::fact::backlog_cause::BacklogCause;
+use crate::fact::{Client, FactPath, Wording, fact};
 use crate::finding::summary::{Phrase, Summary};
 use crate::text::duration::format_usual_claim;
 use crate::{SessionId, Timestamp};
 
 /// The maximum number of items for which one queue gets findings of one type.
 pub const MAX_REPORTED_ITEMS: usize = 16;
+/// The maximum number of returning items that the console follows in one queue.
+pub const MAX_RETURNING_ITEMS: usize = 100;
 
 /// The advice for an item that the console would refuse to move.
 pub(super) const IMMOVABLE_ADVICE: &str = "\
     Check the item's data and the consumer's log, and restart the consumer if it hangs. The \
     console cannot move this item, so use the application's own tools for that.";
 
-/// Says how many items keep coming back, given the number of their findings. The text has no full
-/// stop. Returns `None` for fewer than two.
-pub fn several_poison_items(count: usize) -> Option<String> {
+/// Says how many items keep coming back. `limit` is the number at which the counting stops. The
+/// text has no full stop. Returns `None` for fewer than two.
+pub fn several_poison_items(count: usize, limit: usize) -> Option<String> {
     match count {
         0 | 1 => None,
-        2..MAX_REPORTED_ITEMS => Some(format!("{count} items keep coming back")),
-        _ => Some(format!("At least {count} items keep coming back")),
+        _ if count == limit => Some(format!("At least {count} items keep coming back")),
+        _ => Some(format!("{count} items keep coming back")),
     }
 }
 
@@ -351,6 +356,11 @@ fact!(
         /// Whether the console would refuse to move the item to the dead letters.
         #[serde(default)]
         pub is_immovable: bool,
+        /// The time at which items began to come back in this queue, if it was before `since`.
+        #[serde(default)]
+        pub changed_at: Option<Timestamp>,
+        #[serde(default)]
+        pub diagnosis: QueueDiagnosis,
     }
 );
 
@@ -373,7 +383,8 @@ impl FindingType for PoisonLoop {
         limit, set `thresholds.returns`.";
     const FIX: &str = "\
         Check the item's data and the consumer's log. If the item cannot be processed, move it to \
-        the dead-letter queue. You can put it back once the bug is fixed.";
+        the dead-letter queue. You can put it back once the bug is fixed. If many items come back, \
+        first find out what they have in common.";
 
     fn sentence(&self) -> String {
         let Self {
@@ -396,29 +407,48 @@ impl FindingType for PoisonLoop {
                  adds the same data.",
             ),
         };
-        let advice = failing_item_advice(self.is_immovable);
+
+        let advice = match (self.several_items(), self.is_immovable) {
+            (None, is_immovable) => failing_item_advice(is_immovable),
+            (Some(_), false) => {
+                "Find out from the consumers' logs why these items fail, and move those that \
+                 cannot be processed to the dead-letter queue."
+            }
+            (Some(_), true) => {
+                "Find out from the consumers' logs why these items fail. The console cannot move \
+                 them, so use the application's own tools for that."
+            }
+        };
+
+        // The sentence of the cause has the number of items too.
+        let extent = match &self.diagnosis.cause {
+            Some(cause) => Some(format!("{} ", cause.sentence())),
+            None => self.several_items().map(|count| format!("{count}. ")),
+        };
 
         format!(
-            "{} {verdict} a poison item: it has been retried at least {min_retries} times since \
+            "{}{} {verdict} a poison item: it has been retried at least {min_retries} times since \
              {since:#}.{reason} {advice}",
+            extent.unwrap_or_default(),
             self.item.name()
         )
     }
 
     fn summary(&self, tense: Tense) -> impl Into<Summary> {
-        let (item, min_retries) = (self.item.name(), self.min_retries);
-        match (self.evidence.is_by_data(), tense) {
-            (false, Tense::Present) => {
-                format!("{item} has been retried at least {min_retries} times.")
-            }
-            (false, Tense::Past) => format!("{item} was retried at least {min_retries} times."),
-            (true, Tense::Present) => {
-                format!("An item with the same data has come back at least {min_retries} times.")
-            }
-            (true, Tense::Past) => {
-                format!("An item with the same data came back at least {min_retries} times.")
-            }
-        }
+        let retries = self.retries(tense);
+        let Some(count) = self.several_items() else {
+            return Summary::from(retries);
+        };
+
+        let headline = match tense {
+            Tense::Present => count,
+            Tense::Past => "Several items kept coming back".to_owned(),
+        };
+        let plain = Summary {
+            headline: vec![headline.into()],
+            detail: vec![retries.clone().into()],
+        };
+        self.diagnosis.summary(tense, plain, retries)
     }
 
     fn past_sentence(&self) -> Option<String> {
@@ -426,7 +456,14 @@ impl FindingType for PoisonLoop {
             true => "An item with the same data came back",
             false => "An item was retried",
         };
-        Some(format!("{event} at least {} times.", self.min_retries))
+        let count = self.diagnosis.items.filter(|count| *count > 1);
+        let extent = count.map(|count| format!("At least {count} items came back. "));
+
+        Some(format!(
+            "{}{event} at least {} times.",
+            extent.unwrap_or_default(),
+            self.min_retries
+        ))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -434,7 +471,7 @@ impl FindingType for PoisonLoop {
     }
 
     fn began(&self) -> Option<Timestamp> {
-        Some(self.since)
+        self.changed_at.or(Some(self.since))
     }
 
     #[cfg(test)]
@@ -445,9 +482,16 @@ impl FindingType for PoisonLoop {
             since: SINCE,
             evidence,
             is_immovable: false,
+            changed_at: None,
+            diagnosis: QueueDiagnosis::default(),
+        };
+        let several = |items, cause| Self {
+            changed_at: Some(Timestamp(SINCE.0 - 60_000)),
+            diagnosis: QueueDiagnosis::example(items, cause),
+            ..example(RetryEvidence::Claims)
         };
 
-        vec![
+        let mut examples = vec![
             example(RetryEvidence::Claims),
             Self {
                 is_immovable: true,
@@ -456,7 +500,36 @@ impl FindingType for PoisonLoop {
             example(RetryEvidence::SameDataAtOnce),
             example(RetryEvidence::SameDataLater),
             example(RetryEvidence::SameDataUnderClaim),
-        ]
+            several(41, None),
+            Self {
+                is_immovable: true,
+                ..several(100, None)
+            },
+        ];
+        let causes = BacklogCause::examples().into_iter();
+        let causes = causes.filter(|cause| matches!(cause, BacklogCause::RepeatedWork { .. }));
+        examples.extend(causes.map(|cause| several(41, Some(cause))));
+        examples
+    }
+}
+
+impl PoisonLoop {
+    fn several_items(&self) -> Option<String> {
+        several_poison_items(self.diagnosis.items? as usize, MAX_RETURNING_ITEMS)
+    }
+
+    fn retries(&self, tense: Tense) -> String {
+        let event = match self.evidence.is_by_data() {
+            true => {
+                let came = tense.pick("has come", "came");
+                format!("An item with the same data {came} back")
+            }
+            false => {
+                let was = tense.pick("has been", "was");
+                format!("{} {was} retried", self.item.name())
+            }
+        };
+        format!("{event} at least {} times.", self.min_retries)
     }
 }
 

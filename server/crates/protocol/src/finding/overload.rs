@@ -19,6 +19,9 @@ fact!(
         pub percent: u32,
         /// The main cause of the waiting, if it is known.
         pub cause: Option<WaitCause>,
+        /// The beginning of the change that led to the overload, if it was before `since`.
+        #[serde(default)]
+        pub changed_at: Option<Timestamp>,
     }
 );
 
@@ -36,18 +39,21 @@ impl FindingType for Overloaded {
         warning ends below a twentieth. Attempts that give up within 0.2 seconds do not count as \
         waiting. To allow a higher share, set `give_up_percent` for the path.";
     const FIX: &str = "\
-        Run `zooscope contention PATH` to see whether one client is slow, all holds are longer, or \
-        there are more requests. Then do less work while holding the lock, ask for it less often, \
-        or split it into several locks. A release does not help, because no holder is stuck.";
+        Follow the advice for the cause that the problem names. Run `zooscope contention PATH` to \
+        see all causes. If none is known, do less work while holding the lock, ask for it less \
+        often, or split it into several locks. A release does not help, because no holder is stuck.";
 
     fn sentence(&self) -> String {
         let cause = self.cause.as_ref().map(|it| format!(" {}", it.sentence()));
+        let advice = self.cause.as_ref().map(|it| format!(" {}", it.advice()));
+
         format!(
-            "{}% of the attempts to acquire {} wait and then give up, although it keeps changing hands. That began at {:#}.{}",
+            "{}% of the attempts to acquire {} wait and then give up, although it keeps changing hands.{} The problem began at {:#}.{}",
             self.percent,
             self.lock.text(),
-            self.since,
-            cause.unwrap_or_default()
+            cause.unwrap_or_default(),
+            self.changed_at.unwrap_or(self.since),
+            advice.unwrap_or_default()
         )
     }
 
@@ -70,7 +76,7 @@ impl FindingType for Overloaded {
     }
 
     fn began(&self) -> Option<Timestamp> {
-        Some(self.since)
+        self.changed_at.or(Some(self.since))
     }
 
     #[cfg(test)]
@@ -78,10 +84,11 @@ impl FindingType for Overloaded {
         let lock = path("locks/pay");
         let causes = WaitCause::examples().into_iter().map(Some);
         let causes = [None].into_iter().chain(causes);
-        let example = |cause| Self {
+        let example = |cause: Option<WaitCause>| Self {
             lock: lock.clone(),
             since: SINCE,
             percent: 23,
+            changed_at: cause.as_ref().map(|_| Timestamp(SINCE.0 - 60_000)),
             cause,
         };
         causes.map(example).collect()

@@ -1,11 +1,13 @@
 //! Queues that stand still, grow, or exceed a stated limit.
 
 use super::definition::{FindingType, Names, Tense};
+use super::diagnosis::QueueDiagnosis;
 #[cfg(test)]
 use super::examples::{ITEM, SINCE, path, protection};
 use super::items::failing_item_advice;
 use super::profile::{Evidence, Figure, FindingRole, Profile, Threshold};
 use crate::Timestamp;
+use crate::fact::backlog_cause::BacklogCause;
 use crate::fact::limit::Limit;
 use crate::fact::protection::Protection;
 use crate::fact::{FactPath, Wording, counted, fact};
@@ -102,6 +104,7 @@ impl FindingType for NoConsumer {
 fact!(
     /// More items arrive than consumers take, so the queue grows steadily.
     pub struct QueueGrows {
+        /// The beginning of the change that led to the growth, or else of the measurement.
         pub since: Timestamp,
         /// The end of the last measurement.
         pub until: Timestamp,
@@ -114,6 +117,8 @@ fact!(
         pub is_too_long: bool,
         /// Why the queue should be left alone, if it belongs to another application.
         pub protection: Option<Protection>,
+        #[serde(default)]
+        pub diagnosis: QueueDiagnosis,
     }
 );
 
@@ -130,35 +135,62 @@ impl FindingType for QueueGrows {
         rising for 10 minutes (by default), by at least 20 items. Shorter bursts and queues that \
         drain in batches are not reported. To change the period, set `thresholds.growing_s`.";
     const FIX: &str = "\
-        Add consumers, find out why they are slow, or slow down the producers. The problem \
-        resolves once half of the growth has been worked off, or the depth has stayed level for \
-        most of that period.";
+        Follow the advice for the cause that the problem names. Run `zooscope backlog PATH` to see \
+        all causes. If none is known, add consumers, find out why they are slow, or slow down the \
+        producers. The problem resolves once half of the growth has been worked off, or the depth \
+        has stayed level for most of that period.";
 
     fn sentence(&self) -> String {
-        let since = self.since;
+        let growth = format!(
+            "This queue is growing by {}, averaged since {:#}.",
+            self.rate(),
+            self.since
+        );
+        let cause = self.diagnosis.cause.as_ref();
+
         let usual = match self.is_too_long {
             true => TOO_LONG_ADVICE,
-            false => "Add consumers, or find out why they are slow.",
+            false => cause.map_or(
+                "Add consumers, or find out why they are slow.",
+                BacklogCause::advice,
+            ),
         };
         let advice = queue_advice(self.protection.as_ref(), usual);
 
-        format!(
-            "This queue is growing by {}, averaged since {since:#}. {advice}",
-            self.rate()
-        )
+        let may_add_consumers = !self.is_too_long && self.protection.is_none();
+        let needed = (self.diagnosis.enough_consumers)
+            .filter(|_| may_add_consumers)
+            .map(|count| format!("It takes {} to keep up.", counted(count, "consumer")));
+
+        let sentences = [
+            Some(growth),
+            self.waiting(),
+            cause.map(Wording::sentence),
+            needed,
+            Some(advice),
+        ];
+        Vec::from_iter(sentences.into_iter().flatten()).join(" ")
     }
 
     fn summary(&self, tense: Tense) -> impl Into<Summary> {
         if tense == Tense::Past {
-            return Summary::from(format!("This queue grew by {}.", self.rate()));
+            let rate = format!("This queue grew by {}.", self.rate());
+            let plain = Summary::from(rate.clone());
+            return self.diagnosis.summary(tense, plain, rate);
         }
 
         let (growth, flow) = self.growth_and_flow();
-
-        Summary {
+        let plain = Summary {
             headline: vec![format!("Growing by {growth}").into()],
             detail: vec![format!("{flow}, averaged since {:#}.", self.since).into()],
+        };
+
+        let rate = format!("Growing by {}.", self.rate());
+        let mut summary = self.diagnosis.summary(tense, plain, rate);
+        if let Some(waiting) = self.waiting() {
+            summary.add_sentence([waiting.into()]);
         }
+        summary
     }
 
     fn began(&self) -> Option<Timestamp> {
@@ -174,21 +206,38 @@ impl FindingType for QueueGrows {
             removed,
             is_too_long: false,
             protection,
+            diagnosis: QueueDiagnosis::default(),
+        };
+        let explained = |cause| Self {
+            diagnosis: QueueDiagnosis::example(240, cause),
+            ..example(10, 600, 540, None)
         };
 
-        vec![
+        let mut understaffed = explained(None);
+        understaffed.diagnosis.enough_consumers = Some(5);
+
+        let mut examples = vec![
             example(10, 600, 540, None),
             example(120, 90, 60, Some(protection())),
             example(2_880, 100, 70, None),
             Self {
                 is_too_long: true,
-                ..example(10, 600, 540, None)
+                ..understaffed.clone()
             },
-        ]
+            understaffed,
+        ];
+        let causes = BacklogCause::examples().into_iter();
+        examples.extend(causes.map(Some).map(explained));
+        examples
     }
 }
 
 impl QueueGrows {
+    fn waiting(&self) -> Option<String> {
+        let items = self.diagnosis.items.filter(|items| *items > 1)?;
+        Some(format!("About {items} items are waiting."))
+    }
+
     /// Formats the growth, such as `6 items per minute: 60 in, 54 out`. Slow growth is given in a
     /// longer unit of time.
     fn rate(&self) -> String {

@@ -16,7 +16,6 @@ use crate::fact::NameSources;
 use crate::fact::limit::Lesson;
 use crate::finding::deadlocks::DeadlockWait;
 use crate::finding::holds::{HoldStart, LongHold};
-use crate::finding::items::several_poison_items;
 use crate::finding::summary::{Phrase, Summary};
 use crate::finding::{Evidence, Explanation, FindingRole, FixKind, Harm, HarmLevel};
 use crate::history::Incident;
@@ -625,17 +624,6 @@ impl Cause {
     /// The finding, then its symptoms.
     pub fn findings(&self) -> impl Iterator<Item = &Finding> {
         std::iter::once(&self.finding).chain(&self.symptoms)
-    }
-
-    /// Says how many items keep coming back, if this problem has several poison items. The text has
-    /// no full stop.
-    pub fn poison_count(&self) -> Option<String> {
-        let is_poison = |finding: &Finding| finding.code() == FindingCode::PoisonLoop;
-        let count = self.findings().filter(|finding| is_poison(finding)).count();
-
-        is_poison(&self.finding)
-            .then_some(count)
-            .and_then(several_poison_items)
     }
 
     /// Returns the keys of the problems that this cause replaces. A lock that is affected by this

@@ -330,10 +330,13 @@ impl Wording for BacklogCause {
 }
 
 impl FieldValues {
-    /// Returns the field with up to `limit` values, such as ``type `delete` ``. A backtick in a
-    /// value is replaced, because it would end the code span.
+    /// Returns the field with up to `limit` values, such as ``type `delete` ``. Backticks and line
+    /// breaks in a value are replaced, because they would end the code span.
     fn text(&self, limit: usize) -> String {
-        let plain = |text: &str| escape_invisible(text).replace('`', "'");
+        let plain = |text: &str| {
+            let text = escape_invisible(text).replace('`', "'");
+            text.replace(['\n', '\r'], " ")
+        };
         let values = self.values.iter().map(|it| format!("`{}`", plain(it)));
 
         match self.values.is_empty() {

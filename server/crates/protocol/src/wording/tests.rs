@@ -31,7 +31,7 @@ mod warning;
 
 const ROOT: &str = "/shop";
 pub(crate) const CLIENT_NAME: &str = "ledger-04";
-const DATA: &str = "order 4711";
+pub(crate) const DATA: &str = "order 4711";
 pub(crate) const DATA_TIME: &str = "2026-12-26 02:00:00 UTC";
 
 /// A path below `/shop`, such as `path("locks/pay")`.
@@ -153,6 +153,7 @@ fn assert_redacted<F: Fact>(statement: &Statement<F>) {
     let expected = statement.to_string();
     let expected = expected.replace(CLIENT_NAME, "(masked)");
     let expected = expected.replace(DATA_TIME, "(masked)");
+    let expected = expected.replace(&format!("type `{DATA}`"), "type (masked)");
     let expected = expected.replace("137 messages", "several messages");
     assert_eq!(
         without_session(&masked.to_string()),

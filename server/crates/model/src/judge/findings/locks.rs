@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use zooscope_protocol::fact::Excerpt;
 use zooscope_protocol::fact::limit::Limit;
+use zooscope_protocol::fact::wait_cause::WaitCause;
 use zooscope_protocol::finding::holders::{HolderDisconnected, HolderWithoutSession};
 use zooscope_protocol::finding::holds::HoldStart;
 use zooscope_protocol::finding::holds::{
@@ -195,11 +196,18 @@ fn overloaded(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         }
 
+        let explanation = state.explanations().of_lock(path, overload.since);
+        let cause = explanation.and_then(|it| it.causes.first()?.fact());
+        let changed_at = explanation.and_then(|it| Some(it.change.as_ref()?.since));
+
         let fact = Overloaded {
             lock: path.into(),
             since: overload.since,
             percent: overload.percent(),
-            cause: state.wait_causes().get(path).cloned(),
+            cause: cause
+                .filter(|it| !matches!(it, WaitCause::Even { .. }))
+                .cloned(),
+            changed_at: changed_at.filter(|at| *at < overload.since),
         };
         found.push(lock_finding(path, fact, Severity::Warn, Vec::new()));
     }

@@ -2,6 +2,7 @@
 
 use zooscope_protocol::fact::limit::{Limit, TimeLimit};
 use zooscope_protocol::fact::protection::Protection;
+use zooscope_protocol::finding::diagnosis::QueueDiagnosis;
 use zooscope_protocol::finding::directories::ListLimitEffect;
 use zooscope_protocol::finding::items::{
     ConsumerActivity, ConsumerDisconnected, ItemClaim, MAX_REPORTED_ITEMS, OrphanedClaim,
@@ -20,6 +21,7 @@ use zooscope_protocol::{
 use super::Check;
 use super::guessed_queues::{ItemSample, is_guessed};
 use super::queue_advice::{is_immovable, is_too_long, list_limit_effect};
+use super::queue_diagnosis::{explain_growth, explain_returns};
 use crate::judge::stall::{Past, Stall, Victims};
 use crate::learn::baseline::{BaselineKey, Measure, WARN_FACTOR};
 use crate::learn::{Crawl, QueueFlow, ReturningItem};
@@ -424,14 +426,24 @@ fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         }
 
-        let fact = QueueGrows {
+        let mut fact = QueueGrows {
             since: first.at,
             until: last.at,
             added: last.created.wrapping_sub(first.created),
             removed: last.deleted.wrapping_sub(first.deleted),
             is_too_long: is_too_long(state, queue),
             protection: hands_off(queue),
+            diagnosis: QueueDiagnosis::default(),
         };
+
+        // Steady growth is reported only after its threshold. A crawl begins with its first pause.
+        let unreported_ms = match crawl {
+            Some(_) => 0,
+            None => state.thresholds.growing.saturating_mul(1_000),
+        };
+        let latest_start = Timestamp(first.at.0.saturating_add_unsigned(unreported_ms));
+        explain_growth(state, path, queue, latest_start, &mut fact);
+
         found.push(queue_finding(
             path,
             fact,
@@ -577,6 +589,12 @@ fn poison_loop(state: &ClusterState, found: &mut Vec<Finding>) {
             .returning(state.thresholds.returns, state.at)
             .collect();
         items.sort_by_key(|item| (item.since, item.znode.clone()));
+        let Some(oldest) = items.first() else {
+            continue;
+        };
+
+        let count = saturating_u32(items.len());
+        let (diagnosis, began) = explain_returns(state, path, queue, count, oldest.since);
 
         for item in items.into_iter().take(MAX_REPORTED_ITEMS) {
             let Ok(znode) = queue.items.child(&item.znode.name) else {
@@ -590,6 +608,8 @@ fn poison_loop(state: &ClusterState, found: &mut Vec<Finding>) {
                 since: item.since,
                 evidence,
                 is_immovable: is_immovable(state, path, &znode, FixKind::DeadLetter),
+                changed_at: (began < item.since).then_some(began),
+                diagnosis: diagnosis.clone(),
             };
             found.push(queue_finding(path, fact, severity, vec![znode]));
         }

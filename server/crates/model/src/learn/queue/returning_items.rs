@@ -12,6 +12,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use zooscope_protocol::finding::items::MAX_RETURNING_ITEMS;
 use zooscope_protocol::{Timestamp, Zxid};
 
 pub(crate) use self::attempts::Attempts;
@@ -87,7 +88,6 @@ const QUICK_RETURN_MS: u64 = 250;
 const MIN_DATA_BYTES: usize = 3;
 /// The maximum number of departures that are remembered for each queue.
 const MAX_DEPARTURES: usize = 1_000;
-const MAX_RETURNED: usize = 100;
 const MAX_SHARED_DATA: usize = 16;
 const MAX_ZNODES_PER_ITEM: usize = 250;
 
@@ -299,7 +299,7 @@ impl ReturningItems {
     ) {
         let mut item = match self.returned.get(&key) {
             Some(item) => ReturningItem::clone(item),
-            None if self.returned.len() >= MAX_RETURNED => return,
+            None if self.returned.len() >= MAX_RETURNING_ITEMS => return,
             None => ReturningItem {
                 data,
                 since: at,

@@ -1,6 +1,6 @@
 use strum::IntoEnumIterator as _;
 
-use super::{CLIENT_NAME, assert_numbers_apart, assert_sentences, client, path, znode};
+use super::{CLIENT_NAME, DATA, assert_numbers_apart, assert_sentences, client, path, znode};
 use crate::fact::{Client, Fact as _, Guidance, RecipeText, Verbatim};
 use crate::finding::deadlocks::DeadlockAdvice;
 use crate::finding::examples::{OTHER_SESSION, SINCE, WAITER, unnamed_client};
@@ -82,7 +82,8 @@ fn texts_of_findings_keep_their_numbers_apart() {
     }
 }
 
-/// Tooltips and alerts show the sentences of findings as plain text.
+/// Tooltips and alerts show the sentences of findings as plain text. Only the value of an item's
+/// field stands in backticks, so that Slack does not format it.
 #[test]
 fn sentences_of_findings_have_no_backticks() {
     for finding in FindingFact::examples().into_iter().map(finding) {
@@ -91,7 +92,9 @@ fn sentences_of_findings_have_no_backticks() {
             finding.summary().text(NOW),
             finding.past_sentence(),
         ];
-        assert!(!texts.concat().contains('`'), "{texts:?}");
+        let text = texts.concat().replace(&format!("`{DATA}`"), "");
+        assert!(!text.contains('`'), "{texts:?}");
+        assert!(!texts[1].contains('`'), "{texts:?}");
     }
 }
 
@@ -118,8 +121,10 @@ fn finding_with_a_since_began_then() {
     for fact in FindingFact::examples() {
         let code = fact.code();
         let json = serde_json::to_value(&fact).unwrap();
+        let fields = &json[code.to_string()];
+        let changed_at = fields.get("changed_at").filter(|it| !it.is_null());
 
-        if let Some(since) = json[code.to_string()].get("since") {
+        if let Some(since) = changed_at.or(fields.get("since")) {
             let since = serde_json::from_value(since.clone()).unwrap();
             assert_eq!(finding(fact).began(), Some(since), "{code}");
         }
