@@ -2,6 +2,7 @@
 //! simulated clock. The README in that folder describes their syntax.
 
 mod clients;
+mod explanations;
 mod receivers;
 mod run;
 mod script;

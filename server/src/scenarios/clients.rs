@@ -430,7 +430,7 @@ impl Thread {
             None => now + self.group.pause.draw(&mut shared.random, now).max(1),
         };
 
-        self.znodes.extend(self.item.take());
+        self.znodes.extend(self.item.take_if(|_| !self.group.fails));
         self.group.turns -= 1;
         match self.group.turns {
             0 => self.exit(shared, NEVER),

@@ -10,18 +10,18 @@ use zooscope_cluster::Scope;
 use zooscope_cluster::{IncidentRecord, Problems, SimulatedCluster};
 use zooscope_host::clock::Clock;
 use zooscope_model::contention::profile;
-use zooscope_model::explanation::Past;
+use zooscope_model::explanation::assess_queue;
 use zooscope_model::views::{self, Query as _};
 use zooscope_model::{Declarations, DeclaredRecipe};
 use zooscope_protocol::access::redact::Unrestricted;
 use zooscope_protocol::api::request::ContentionProfileRequest;
 use zooscope_protocol::fact::limit::{Lesson, LessonState, TimeLimit};
-use zooscope_protocol::history::contention::ContentionProfile;
 use zooscope_protocol::history::problem::{CausesQuery, Caveats, ProblemRow, ProblemState};
 use zooscope_protocol::stream::view::ProblemFilter;
-use zooscope_protocol::{FindingCode, FindingFact, Severity, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{FindingCode, Severity, Timestamp, ZnodePath, Zxid};
 
 use super::clients::Clients;
+use super::explanations::{describe_cause, describe_profile, describe_queue};
 use super::receivers::{Delivery, Receivers};
 use super::script::{Command, Form, MINUTE, SECOND, Script, format_time};
 use super::server::timestamp;
@@ -469,12 +469,21 @@ impl Run {
                 let path = ZnodePath::parse(path).unwrap();
                 let range = (timestamp(self.now - length), timestamp(self.now));
                 let summary = self.cluster().summary();
-                let request = ContentionProfileRequest {
-                    path: Some(path.clone()),
-                    ..ContentionProfileRequest::default()
+
+                let text = if views::queue(&self.cluster().mirror.current(), &path).is_some() {
+                    summary.with_past(Scope::Queue(&path), range, |past| {
+                        describe_queue(&assess_queue(past, &path, range))
+                    })
+                } else {
+                    let request = ContentionProfileRequest {
+                        path: Some(path.clone()),
+                        ..ContentionProfileRequest::default()
+                    };
+                    summary.with_past(Scope::LocksSinceRecorded, range, |past| {
+                        describe_profile(&profile(past, &request, 10))
+                    })
                 };
-                let sums = summary.read_sums(range, Scope::LocksSinceRecorded, &Unrestricted);
-                let text = describe_profile(&profile(&Past::only(&sums.unwrap()), &request, 10));
+                let text = text.expect("the sums cannot be read");
                 self.lines.push((self.now, format!("{path}: {text}")));
             }
             Command::MarkFault => {
@@ -496,60 +505,11 @@ fn describe(row: &ProblemRow) -> String {
         row.blocker
             .as_ref()
             .map(|blocker| format!("blames {blocker}")),
-        match row.finding.statement.fact() {
-            Some(FindingFact::Overloaded(fact)) => {
-                let cause = fact
-                    .cause
-                    .as_ref()
-                    .map(|it| format!(" ({})", it.headline(false)));
-                Some(format!("{}%{}", fact.percent, cause.unwrap_or_default()))
-            }
-            _ => None,
-        },
+        row.finding.statement.fact().and_then(describe_cause),
         row.fix.as_ref().map(|fix| format!("offers {:?}", fix.kind)),
         row.muted_until.map(|_| "muted".to_owned()),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
-}
-
-fn describe_profile(profile: &ContentionProfile) -> String {
-    let figures = &profile.figures;
-    let parts = [
-        figures
-            .waiting
-            .map(|waiting| format!("{waiting:.1} waiting")),
-        figures
-            .busy
-            .map(|busy| format!("{:.0}% busy", busy * 100.0)),
-        figures
-            .acquisitions
-            .map(|count| format!("{count} acquired")),
-        figures.gave_up.map(|count| format!("{count} gave up")),
-        (figures.waited).map(|waited| format!("median wait {} ms", waited.p50_ms)),
-        profile
-            .may_be_election
-            .then(|| "may be an election".to_owned()),
-    ];
-    let parts = Vec::from_iter(parts.into_iter().flatten());
-    let sums = if parts.is_empty() {
-        "no turns".to_owned()
-    } else {
-        parts.join(", ")
-    };
-    let Some(explanation) = &profile.explanation else {
-        return format!("{sums}. No explanation.");
-    };
-
-    let time = |at: Timestamp| format_time(at.0 - timestamp(0).0);
-    let period = explanation
-        .change
-        .as_ref()
-        .map(|change| match change.until {
-            Some(until) => format!("From {} to {}: ", time(change.since), time(until)),
-            None => format!("Since {}: ", time(change.since)),
-        });
-    let causes = Vec::from_iter(explanation.causes.iter().map(ToString::to_string));
-    format!("{sums}. {}{}", period.unwrap_or_default(), causes.join(" "))
 }
 
 fn describe_lesson(lesson: &Lesson) -> String {

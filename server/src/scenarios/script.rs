@@ -40,6 +40,8 @@ pub(super) struct Group {
     pub(super) leases: usize,
     pub(super) label: String,
     pub(super) keeps_session: bool,
+    /// Whether a consumer with claims returns its items instead of deleting them.
+    pub(super) fails: bool,
 }
 
 /// A random duration.
@@ -100,8 +102,8 @@ pub(super) enum Command {
         status: u16,
     },
     Look,
-    /// Records the sums of a lock or family for the period `length` before this step, and the
-    /// console's explanation of them.
+    /// Records the sums of a lock, family or queue for the period `length` before this step, and
+    /// the console's explanation of them.
     Explain {
         path: String,
         length: i64,
@@ -262,6 +264,7 @@ impl Group {
             leases: 1,
             label: "lock-".to_owned(),
             keeps_session: true,
+            fails: false,
         }
     }
 
@@ -278,6 +281,7 @@ impl Group {
             ("hold", value) => self.hold = Length::parse(value),
             ("pause", value) => self.pause = Length::parse(value),
             ("label", value) => value.clone_into(&mut self.label),
+            ("work", "fails") => self.fails = true,
             ("session", "new") => self.keeps_session = false,
             _ => panic!("unknown option: {option}"),
         }
