@@ -286,7 +286,7 @@ test-compose:
 	tests/packages/compose.sh
 
 # Longer runs of the randomised tests, see tests/README.md. The environment overrides each length.
-SOAK_DEBUG := $(addprefix soak-,properties simulations locks crashes transfers undo damage api ensemble gentle-jobs)
+SOAK_DEBUG := $(addprefix soak-,properties simulations explanations locks crashes transfers undo damage api ensemble gentle-jobs)
 SOAK_RELEASE := $(addprefix soak-,history large-trees hidden-changes load)
 .PHONY: $(SOAK_DEBUG) $(SOAK_RELEASE) debug-for-soak release-for-soak
 
@@ -318,6 +318,10 @@ soak-simulations: export ZOOSCOPE_FORTNIGHT_STEP ?= 30
 soak-simulations: export ZOOSCOPE_ALL_QUEUES ?= 1
 soak-simulations:
 	$(TEST) --lib -- --nocapture mirror_keeps_its_promises fortnight:: fortnight_of_busy_queues
+
+soak-explanations: export ZOOSCOPE_STORY_SEEDS ?= 200
+soak-explanations:
+	$(TEST) --test it -- --nocapture stories::
 
 soak-locks: export ZOOSCOPE_CHURN_SECONDS ?= 120
 soak-locks: export ZOOSCOPE_RACES ?= 1000

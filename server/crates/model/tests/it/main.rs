@@ -57,6 +57,7 @@ mod returning_items;
 mod search;
 mod shapes;
 mod sizes;
+mod stories;
 mod stuck_locks;
 mod support;
 mod test_tree;
