@@ -71,7 +71,7 @@ impl Console {
                 let sums = Default::default();
                 cells.insert(index, Cell { column, sums });
             }
-            cells[index].sums.count(&step.kind);
+            self.queues.count(&step, &mut cells[index].sums);
         }
 
         let locks = range.places.keys().map(Place::path);
