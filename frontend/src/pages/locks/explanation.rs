@@ -1,5 +1,7 @@
 //! The headline of a slow lock or family.
 
+use std::collections::BTreeSet;
+
 use leptos::prelude::*;
 use zooscope_protocol::history::contention::WaitExplanation;
 
@@ -64,15 +66,19 @@ impl SlowStory {
     fn outlasts(&self, next: &Self) -> bool {
         let gist = |story: &Self| {
             let code = story.explanation.main_code();
-            let client = story.client().map(str::to_owned);
-            (story.choice_number, code, client, story.is_ongoing_change())
+            let clients = story.blamed_clients().clone();
+            (
+                story.choice_number,
+                code,
+                clients,
+                story.is_ongoing_change(),
+            )
         };
         gist(self) == gist(next) && next.made_at_ms - self.made_at_ms < MIN_LIFE_MS
     }
 
-    /// Returns the client that the explanation blames.
-    pub(super) fn client(&self) -> Option<&str> {
-        self.explanation.client.as_deref()
+    pub(super) fn blamed_clients(&self) -> &BTreeSet<String> {
+        &self.explanation.blamed_clients
     }
 
     pub(super) fn is_ongoing_change(&self) -> bool {
@@ -82,7 +88,10 @@ impl SlowStory {
 
     fn headline(&self) -> AnyView {
         let headline = text::slow_headline(&self.explanation);
-        let client = self.client().filter(|name| headline.starts_with(name));
+        // Of several clients, none is marked, because the unmarked ones would look healthy.
+        let is_one_client = self.blamed_clients().len() == 1;
+        let client = self.explanation.client.as_deref();
+        let client = client.filter(|name| is_one_client && headline.starts_with(name));
         let (client, rest) = headline.split_at(client.map_or(0, str::len));
 
         view! { <span class="client warn">{escape_invisible(client)}</span> {escape_invisible(rest)} }.into_any()

@@ -1,6 +1,8 @@
 //! The timeline of a lock over a wide range. It shows the waiting time by holder, and for each
 //! client its holds and the waiting that it caused and suffered.
 
+use std::collections::BTreeSet;
+
 use leptos::prelude::*;
 use zooscope_protocol::history::contention::{
     ClientFigures, ContentionProfile, TurnFigures, WaitChange,
@@ -45,28 +47,29 @@ fn clients(profile: &ContentionProfile) -> (&[ClientFigures], &TurnFigures) {
 struct Holders {
     profile: Profile,
     ranking: Memo<Ranking>,
-    blamed: Memo<Option<String>>,
+    blamed: Memo<BTreeSet<String>>,
     /// The highest hold time among the bars of all clients.
     longest_ms: Memo<u64>,
 }
 
 impl Holders {
-    /// Returns the CSS class of a client's colour. If one client is to blame, it stands out and all
-    /// others share one colour. Reactive.
+    /// Returns the CSS class of a client's colour. If some clients are to blame, they stand out and
+    /// all others share one colour. Reactive.
     fn class_of(self, name: &str) -> &'static str {
-        match self.blamed.read().as_deref() {
-            Some(blamed) if blamed == name => BLAMED_CLASS,
-            Some(_) => "series-1",
-            None => self.ranking.read().colour_of(name).unwrap_or(OTHERS_CLASS),
+        let blamed = self.blamed.read();
+        match blamed.is_empty() {
+            true => self.ranking.read().colour_of(name).unwrap_or(OTHERS_CLASS),
+            false if blamed.contains(name) => BLAMED_CLASS,
+            false => "series-1",
         }
     }
 
     /// Returns the layers of the stacked chart of waiting. Only a client with a colour of its own
     /// gets a layer. All clients with the colour `rest` are summed up in one last layer. Reactive.
     fn layers(self) -> Option<Vec<Layer>> {
-        let rest = match self.blamed.read().is_some() {
-            true => "series-1",
-            false => OTHERS_CLASS,
+        let rest = match self.blamed.read().is_empty() {
+            true => OTHERS_CLASS,
+            false => "series-1",
         };
 
         let lacks_holders = lacks_holders(self.profile);
@@ -109,7 +112,11 @@ pub(super) fn clients_panel(
     let holders = Holders {
         profile,
         ranking: profile.ranking(weights, is_read),
-        blamed: Memo::new(move |_| story.read().as_ref()?.client().map(str::to_owned)),
+        blamed: Memo::new(move |_| {
+            let story = story.read();
+            let blamed = story.as_ref().map(SlowStory::blamed_clients);
+            blamed.cloned().unwrap_or_default()
+        }),
         longest_ms: Memo::new(move |_| {
             let longest = profile
                 .with_chart(|chart| chart.holds.iter().flat_map(|it| &it.millis).max().copied());

@@ -4,6 +4,8 @@
 //! sibling locks whose names differ only in a number or an id, such as `/locks/order-*`. The
 //! individual locks of a family are its *keys*.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::ensemble::EnsembleMark;
@@ -110,6 +112,8 @@ impl WaitExplanation {
     pub fn new(causes: Vec<WaitCause>, change: Option<WaitChange>) -> Option<Self> {
         let main = causes.first()?;
         let client = main.clients().first().and_then(|it| it.name.clone());
+        let blamed = causes.iter().flat_map(WaitCause::clients);
+        let blamed_clients = blamed.filter_map(|it| it.name.clone()).collect();
         let other_lock = causes.iter().find_map(|cause| match cause {
             WaitCause::HotKey { key, .. } => key.path().cloned(),
             WaitCause::NestedLock { lock, .. } => lock.0.clone(),
@@ -119,6 +123,7 @@ impl WaitExplanation {
         Some(Self {
             headline: main.headline(),
             client,
+            blamed_clients,
             other_lock,
             causes: Statement::all(causes),
             change,
@@ -245,6 +250,9 @@ pub struct WaitExplanation {
     pub causes: Vec<Statement<WaitCause>>,
     /// The client that the main cause blames. Of several, this is the first by name.
     pub client: Option<String>,
+    /// All the clients that the causes blame.
+    #[serde(default)]
+    pub blamed_clients: BTreeSet<String>,
     /// The first other lock that the causes name: a heavily contended lock of the family, or a
     /// nested lock.
     pub other_lock: Option<ZnodePath>,
