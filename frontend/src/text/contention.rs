@@ -146,9 +146,12 @@ pub fn slow_sentences(
         None => waiting.map(|_| average_waiting(&times.whole(), waiting, None)),
     };
 
-    // The sentence about a main holder is left out, because it would only repeat the headline.
-    let causes = explanation.causes.iter();
-    let causes = causes.filter(|cause| cause.code() != WaitCauseCode::MainHolder);
+    // The sentence about a main holder is left out if it would only repeat the headline.
+    let repeats_headline = explanation.main_code() == Some(WaitCauseCode::MainHolder);
+    let causes = explanation
+        .causes
+        .iter()
+        .skip(usize::from(repeats_headline));
     let sentences = start.into_iter().chain(causes.map(ToString::to_string));
     Vec::from_iter(sentences).join(" ")
 }

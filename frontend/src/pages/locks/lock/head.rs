@@ -255,10 +255,30 @@ fn earlier_hold_ms(profile: Profile) -> Option<u64> {
             .filter(|it| it.until.is_none())?;
         let (before, after) = (change.before.held?.p50_ms, change.after.held?.p50_ms);
 
-        let is_about_holds = explanation.main_code()? != WaitCauseCode::MoreRequests;
+        let mut causes = explanation.causes.iter();
+        let blames_holds = causes.any(|cause| is_about_holds(cause.code()));
         // `text::change` returns `None` if the two medians hardly differ.
-        text::change(before as f64, after as f64).and(is_about_holds.then_some(before))
+        text::change(before as f64, after as f64).and(blames_holds.then_some(before))
     })
+}
+
+fn is_about_holds(code: WaitCauseCode) -> bool {
+    match code {
+        WaitCauseCode::SlowClient
+        | WaitCauseCode::LongerHolds
+        | WaitCauseCode::Stalls
+        | WaitCauseCode::NestedLock
+        | WaitCauseCode::AllLocksSlower
+        | WaitCauseCode::SlowZookeeper => true,
+        WaitCauseCode::MoreRequests
+        | WaitCauseCode::EagerClient
+        | WaitCauseCode::MoreClients
+        | WaitCauseCode::HotKey
+        | WaitCauseCode::MainHolder
+        | WaitCauseCode::Even
+        | WaitCauseCode::AlwaysBusy
+        | WaitCauseCode::MoreWaiting => false,
+    }
 }
 
 /// Renders how long the first holder has held the lock, and where that client runs.
