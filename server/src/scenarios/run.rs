@@ -471,7 +471,8 @@ impl Run {
                 let summary = self.cluster().summary();
 
                 let text = if views::queue(&self.cluster().mirror.current(), &path).is_some() {
-                    summary.with_past(Scope::Queue(&path), range, |past| {
+                    let scope = Scope::QueuesSinceRecorded(std::slice::from_ref(&path));
+                    summary.with_past(scope, range, |past| {
                         describe_queue(&assess_queue(past, &path, range))
                     })
                 } else {

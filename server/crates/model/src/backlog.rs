@@ -8,7 +8,8 @@ use zooscope_protocol::history::backlog::{BacklogProfile, RankedQueue};
 
 use crate::explanation::{Past, assess_queue};
 use crate::saturating_u32;
-use crate::sums::{ClientName, QueueSums, SumsRange, queue_figures};
+use crate::sums::{ClientName, QueueSums, SumsRange, figures_with_waiting};
+use crate::views::WaitingItems;
 
 /// The sums trail the present by a few seconds. If those of a queue end earlier than this before
 /// the end of the range, its state at that end is unknown.
@@ -53,11 +54,13 @@ impl Listing {
     }
 }
 
-/// Explains the listed queues. `is_delayed` says whether the items of a queue have due times, which
+/// Explains the listed queues. `waiting` has the items that still wait, if the listing has only one
+/// queue. `is_delayed` says whether the items of a queue have due times, which
 /// the sums do not show.
 pub fn profile(
     past: &Past<'_>,
     listing: &Listing,
+    waiting: &WaitingItems,
     is_delayed: impl Fn(&ZnodePath) -> bool,
 ) -> BacklogProfile {
     let range = past.shown;
@@ -67,7 +70,7 @@ pub fn profile(
     for path in (listing.paths.iter()).filter(|path| range.queues.contains_key(*path)) {
         let sums = total(range, path);
         let assessment = assess_queue(past, path, (range.grid.from, range.grid.end()));
-        let mut figures = queue_figures(range, path);
+        let mut figures = figures_with_waiting(range, path, waiting);
         figures.details.take_if(|_| !is_one_queue);
 
         queues.push(RankedQueue {
@@ -192,7 +195,12 @@ mod tests {
     }
 
     fn profile_of(range: &SumsRange, listing: &Listing) -> BacklogProfile {
-        profile(&Past::only(range), listing, |it| it.as_str() == "/delayed")
+        profile(
+            &Past::only(range),
+            listing,
+            &WaitingItems::default(),
+            |it| it.as_str() == "/delayed",
+        )
     }
 
     #[test]

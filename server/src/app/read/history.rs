@@ -390,6 +390,10 @@ impl Read for BacklogProfileRequest {
         let limit = check_limit(self.limit, 50)?;
         let times = time_range(&source, self.from, self.to)?;
         let revision = source.visible.revision();
+        let waiting = self
+            .path
+            .as_ref()
+            .map(|path| waiting_items(&source, path, times));
 
         let answer = with_sums(&source, move |read| {
             let listing = match self.path {
@@ -401,9 +405,12 @@ impl Read for BacklogProfileRequest {
             let earlier = |times| read(times, scope).ok();
 
             let past = Past::new(&sums, &earlier);
-            Ok(backlog::profile(&past, &listing, |path| {
-                present_queue(&revision, path).is_some_and(|it| it.kind == QueueKind::Delay)
-            }))
+            Ok(backlog::profile(
+                &past,
+                &listing,
+                &waiting.unwrap_or_default(),
+                |path| present_queue(&revision, path).is_some_and(|it| it.kind == QueueKind::Delay),
+            ))
         });
         answer.await
     }

@@ -1,7 +1,7 @@
 //! Queues that are fed to the recorder with a simulated clock.
 
-mod groups;
 mod counters;
+mod groups;
 mod items;
 mod samples;
 mod sums;

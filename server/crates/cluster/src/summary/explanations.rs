@@ -82,10 +82,9 @@ impl Summary {
         due.sort_by_key(|path| queues.get(*path).map(|explained| explained.at));
 
         for path in due.into_iter().take(MAX_QUEUES_PER_CALL) {
+            let scope = Scope::QueuesSinceRecorded(std::slice::from_ref(path));
             let assessment = self
-                .with_past(Scope::Queue(path), period, |past| {
-                    assess_queue(past, path, period)
-                })
+                .with_past(scope, period, |past| assess_queue(past, path, period))
                 .unwrap_or_default();
             let explained = ExplainedQueue {
                 at: now,

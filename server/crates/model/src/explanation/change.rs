@@ -220,12 +220,11 @@ fn change_of_load<H: History>(
         } else {
             0.0
         };
-        let of_series = if load.member.is_none() {
-            *significance
-        } else {
-            0.0
+        let evidence = match load.member {
+            // The series of one member has few values, so it only adds to the evidence of the term.
+            Some(_) => significance.clamp(term.significance, term.significance + 1.0) - penalty,
+            None => significance.max(term.significance - penalty),
         };
-        let evidence = of_series.max(term.significance - penalty);
         (fits || evidence >= MIN_SEARCH_SIGNIFICANCE).then_some(change)
     };
 

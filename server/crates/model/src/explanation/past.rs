@@ -43,20 +43,18 @@ impl<'a> Past<'a> {
         self.longer(0).unwrap_or(self.shown)
     }
 
-    /// Returns the range of a day, if it has earlier sums than [`Self::recent`].
+    /// Returns the range of a day, unless [`Self::recent`] has all that was recorded in it.
     pub(super) fn distant(&self) -> Option<&SumsRange> {
-        let recent = self.recent().grid;
-        let has_earlier = |day: &&SumsRange| day.grid.start_of(1) <= recent.from;
-        let is_full =
-            recent.from.0 <= self.shown.until.0 - HOUR_MS + recent.column_ms.cast_signed();
-        is_full.then(|| self.longer(1))?.filter(has_earlier)
+        (!self.recent().begins_late).then(|| self.longer(1))?
     }
 
     fn longer(&self, step: usize) -> Option<&SumsRange> {
         let until = self.shown.until;
         let from = Timestamp(until.0 - LOOKBACKS_MS[step]);
-        let read = || (from < self.shown.grid.from).then(|| (self.read)((from, until)))?;
-        self.longer[step].get_or_init(read).as_ref()
+        let is_longer = from < self.shown.grid.from && !self.shown.begins_late;
+        let range =
+            self.longer[step].get_or_init(|| is_longer.then(|| (self.read)((from, until)))?);
+        range.as_ref()
     }
 }
 

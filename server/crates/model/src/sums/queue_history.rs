@@ -12,7 +12,9 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::histogram::Histogram;
 use super::lock_sums::keep_largest;
-use super::queue_sums::{AttemptSums, FieldSums, ItemSums, MAX_PRIORITIES, QueueDetails, QueueSums};
+use super::queue_sums::{
+    AttemptSums, FieldSums, ItemSums, MAX_PRIORITIES, QueueDetails, QueueSums,
+};
 use super::range::{ClientName, SumsRange};
 use crate::views::WaitingItems;
 

@@ -24,6 +24,8 @@ pub struct SumsRange {
     pub grid: Grid,
     /// The end of the last column, or the present if that is earlier.
     pub until: Timestamp,
+    /// Whether the range begins later than was requested, because nothing was recorded before.
+    pub begins_late: bool,
     /// How completely the locks were recorded in each column. Each queue has its own coverage.
     pub columns: Vec<Coverage>,
     /// The cells of each row, sorted by column.

@@ -64,7 +64,11 @@ pub(super) fn needs(
         .depth
         .saturating_sub(last.last.in_flight.unwrap_or(0));
     // The items of a delay queue that are not due are untaken, but do not wait.
-    let waiting = f64::from(untaken).min((2.0 * backlog).ceil());
+    let waiting = if f64::from(untaken) > 2.0 * backlog + 1.0 {
+        backlog.round()
+    } else {
+        untaken.into()
+    };
     let millis =
         |per_second: f64| (per_second > 0.0).then(|| (waiting / per_second * 1_000.0) as u64);
 
