@@ -11,14 +11,14 @@ use zooscope_protocol::Timestamp;
 
 use super::account::{Factor, NamedTerm, Term, named};
 use super::past::Past;
-use super::series::{Periods, Recording, Series};
+use super::series::{MIN_SEARCH_SIGNIFICANCE, Periods, Recording, Series};
 use crate::sums::SumsRange;
 
-/// The number of standard errors that a period needs, because it is the best of thousands.
-pub(super) const MIN_SEARCH_SIGNIFICANCE: f64 = 5.0;
-/// The rise of the load that the named terms must add up to. The second bound applies if the
-/// waiting has clearly risen, because a small rise can tip a busy lock or queue over.
-const MIN_RISE: f64 = 0.1;
+/// The rise of the load that the named terms must add up to. The totals drift, so they need more
+/// than single clients do. If the waiting has clearly risen, little is enough, because little can
+/// tip a busy lock or queue over.
+const MIN_COMMON_RISE: f64 = 0.3;
+const MIN_MEMBER_RISE: f64 = 0.1;
 const MIN_TIPPING_RISE: f64 = 0.03;
 
 /// The sums of one lock or queue in each column of a range.
@@ -36,10 +36,12 @@ pub(super) trait History {
     /// Splits the rise of the load into terms that add up to it.
     fn terms(&self, periods: &Periods) -> Vec<Term<Self::Cause>>;
 
-    /// Whether a cause names this client, consumer or value.
-    fn blames(cause: &Self::Cause, member: &str) -> bool;
+    /// Returns the clients, consumers or values that a cause names.
+    fn blamed(cause: &Self::Cause) -> Vec<&str>;
     /// Finds a period in which the waiting was clearly higher than before.
     fn clear_rise(&self, window: &Range<usize>) -> Option<Periods>;
+    /// Whether work has piled up during these columns, without a recovery in between.
+    fn keeps_rising(&self, columns: &Range<usize>) -> bool;
     /// Whether a higher load matters in this period, although the waiting has not clearly risen.
     fn is_strained(&self, periods: &Periods) -> bool;
     /// Whether the waiting is so bad that its cause is worth a search in the last day.
@@ -166,7 +168,7 @@ fn change_in<H: History>(
         return Some(change);
     }
 
-    let rise = rise.map(|periods| account(history, periods, MIN_TIPPING_RISE));
+    let rise = rise.map(|periods| account(history, periods, true));
     if rise.as_ref().is_some_and(|it| !it.terms.is_empty()) {
         return rise;
     }
@@ -192,11 +194,22 @@ fn change_of_load<H: History>(
     const MIN_PROPOSAL_SIGNIFICANCE: f64 = 3.5;
 
     let mut proposals = Vec::from_iter(series.iter().filter_map(|load| {
-        let periods = load.series.highest_period(window, history.recording())?;
+        // Durations vary so much that a few short ones can look like the end of a change.
+        let may_end =
+            |end| load.factor != Factor::Time || !history.keeps_rising(&(end..window.end));
+        let periods = load
+            .series
+            .highest_period(window, history.recording(), may_end)?;
         let significance = load.series.significance(&periods.before, &periods.after);
         (significance >= MIN_PROPOSAL_SIGNIFICANCE).then_some((significance, load, periods))
     }));
     proposals.sort_by(|a, b| b.0.total_cmp(&a.0));
+
+    // A change that began after the waiting had risen may be a consequence.
+    proposals.sort_by_cached_key(|(_, _, periods)| {
+        rise.and_then(|_| history.clear_rise(&periods.before))
+            .is_some_and(|it| it.after.end == periods.before.end)
+    });
 
     let judge = |(significance, load, periods): &(f64, &LoadSeries, Periods)| {
         let fits = rise.is_some_and(|rise| rise.fits(periods));
@@ -204,11 +217,7 @@ fn change_of_load<H: History>(
             return None;
         }
 
-        let change = account(
-            history,
-            periods.clone(),
-            if fits { MIN_TIPPING_RISE } else { MIN_RISE },
-        );
+        let change = account(history, periods.clone(), fits);
         let term = change
             .terms
             .iter()
@@ -235,14 +244,23 @@ fn change_of_load<H: History>(
         let member = load.member.as_ref().filter(|_| is_related)?;
         judge(proposal).filter(|it| {
             it.terms[0].significance >= MIN_SEARCH_SIGNIFICANCE
-                && H::blames(&it.terms[0].cause, member)
+                && H::blamed(&it.terms[0].cause).contains(&&**member)
         })
     });
     Some(own.unwrap_or(clearest))
 }
 
-fn account<H: History>(history: &H, periods: Periods, min_rise: f64) -> Change<H::Cause> {
+fn account<H: History>(history: &H, periods: Periods, has_clear_rise: bool) -> Change<H::Cause> {
     let mut terms = named(history.terms(&periods));
+    let is_specific = |term: &NamedTerm<_>| {
+        term.factor == Factor::Consumers || !H::blamed(&term.cause).is_empty()
+    };
+
+    let min_rise = match terms.iter().any(is_specific) {
+        _ if has_clear_rise => MIN_TIPPING_RISE,
+        true => MIN_MEMBER_RISE,
+        false => MIN_COMMON_RISE,
+    };
     if terms.iter().map(|term| term.size).sum::<f64>() < min_rise {
         terms.clear();
     }

@@ -9,6 +9,8 @@ use std::ops::Range;
 pub(super) const MIN_PERIOD_MS: u64 = 45_000;
 /// The number of standard errors from which a difference is certain, if it was not searched for.
 pub(super) const MIN_SIGNIFICANCE: f64 = 3.0;
+/// The same bound for a period that is the best of thousands.
+pub(super) const MIN_SEARCH_SIGNIFICANCE: f64 = 5.0;
 /// The same bound for the end of a change, which is the best of many.
 const MIN_END_SIGNIFICANCE: f64 = 4.5;
 /// A silence is no chance if this many events were to be expected during it.
@@ -127,7 +129,8 @@ impl Series {
         })
     }
 
-    /// Returns the period of `window` that stands out most above the rest. Takes linear time.
+    /// Returns the period of `window` that stands out most above the rest. `may_end` says whether
+    /// a change can have ended at a column. Takes linear time.
     ///
     /// For two given levels, the most likely period is the run with the largest sum above the
     /// boundary between them. The levels are unknown, so the search tries one boundary for each
@@ -136,6 +139,7 @@ impl Series {
         &self,
         window: &Range<usize>,
         recording: &Recording,
+        may_end: impl Fn(usize) -> bool,
     ) -> Option<Periods> {
         const SCALES: i32 = 8;
         const REFINEMENTS: usize = 2;
@@ -146,7 +150,7 @@ impl Series {
 
         let runs = (0..SCALES).filter_map(|scale| {
             let distance = 2.0 * (2_f64.powi(scale) - 1.0).sqrt();
-            let run = self.highest_run(&searched, whole.mean() + distance * error)?;
+            let run = self.extreme_run(&searched, whole.mean() + distance * error, 1.0)?;
 
             // The score is the squared excess, divided by a term that is proportional to its
             // variance. That makes runs of different lengths comparable.
@@ -159,11 +163,12 @@ impl Series {
 
         for _ in 0..REFINEMENTS {
             let boundary = self.boundary(&(window.start..run.start), &run);
-            run = self.highest_run(&searched, boundary)?;
+            run = self.extreme_run(&searched, boundary, 1.0)?;
         }
 
         // Unless the change has certainly ended, its start is the one that fits all later columns.
         let end = self.end_of(&run, window, recording);
+        let end = if may_end(end) { end } else { window.end };
         if end > run.end {
             for _ in 0..=REFINEMENTS {
                 let boundary = self.boundary(&(window.start..run.start), &(run.start..end));
@@ -176,9 +181,42 @@ impl Series {
         // The change happened somewhere between the last low value and the first high one.
         let earlier = self.samples[searched.start..run.start].iter().rev();
         let start = run.start - earlier.take_while(|it| it.weight == 0.0).count() / 2;
-        Some(Periods {
+        let periods = Periods {
             before: window.start..start,
             after: start..end,
+        };
+
+        match self.pause(&periods, recording) {
+            Some(pause) => self.highest_period(&(pause.start..window.end), recording, may_end),
+            None => Some(periods),
+        }
+    }
+
+    /// Finds a pause between two episodes of a change that has recurred. The earlier episode may be
+    /// a part of the change, or of the time before it.
+    fn pause(
+        &self,
+        Periods { before, after }: &Periods,
+        recording: &Recording,
+    ) -> Option<Range<usize>> {
+        /// The pause and both episodes are each the best of many.
+        const MIN_PAUSE_SIGNIFICANCE: f64 = 6.5;
+
+        let boundary = self.boundary(before, after);
+        let within = self.extreme_run(after, boundary, -1.0);
+        let earlier = self
+            .extreme_run(before, boundary, 1.0)
+            .map(|episode| episode.end..before.end);
+
+        within.into_iter().chain(earlier).find(|pause| {
+            let sides = [before.start..pause.start, pause.end..after.end];
+            recording.millis(pause) >= MIN_PERIOD_MS
+                && !self.is_clearly_higher(before, pause)
+                && sides.iter().all(|side| {
+                    let episode = self.extreme_run(side, boundary, 1.0);
+                    episode
+                        .is_some_and(|it| self.significance(pause, &it) >= MIN_PAUSE_SIGNIFICANCE)
+                })
         })
     }
 
@@ -196,13 +234,19 @@ impl Series {
         best.1
     }
 
-    /// Returns the run of columns with the largest sum beyond `boundary`.
-    fn highest_run(&self, columns: &Range<usize>, boundary: f64) -> Option<Range<usize>> {
+    /// Returns the run of columns with the largest sum above `boundary`, or below it if `sign` is
+    /// negative.
+    fn extreme_run(
+        &self,
+        columns: &Range<usize>,
+        boundary: f64,
+        sign: f64,
+    ) -> Option<Range<usize>> {
         let (mut start, mut excess) = (columns.start, 0.0);
         let mut best = (0.0, None);
 
         for column in columns.clone() {
-            excess += self.excess(column, boundary);
+            excess += sign * self.excess(column, boundary);
             if excess > best.0 {
                 best = (excess, Some(start..column + 1));
             } else if excess <= 0.0 {

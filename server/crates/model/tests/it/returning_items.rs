@@ -98,7 +98,8 @@ fn poison_items_are_counted_beyond_their_findings() {
         now = zk.after(&now);
     }
 
-    let sentence = expect_finding(&now, CODE).statement.to_string();
+    let finding = findings(&now).into_iter().find(|it| it.code() == CODE);
+    let sentence = finding.unwrap().statement.to_string();
     assert_contains(&sentence, "41 items keep coming back. ");
     assert_contains(&sentence, "why these items fail");
 }

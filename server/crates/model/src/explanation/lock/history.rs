@@ -10,9 +10,10 @@ use super::requests::{back_pressure, more_requests};
 use super::stalls::stall_series;
 use super::turns::{MIN_TURNS, Turns, hold_sample, mean_hold, sum};
 use crate::explanation::account::{Factor, Term};
-use crate::explanation::change::{History, LoadSeries, MIN_SEARCH_SIGNIFICANCE};
+use crate::explanation::change::{History, LoadSeries};
 use crate::explanation::series::{
-    MIN_PERIOD_MS, MIN_SIGNIFICANCE, Periods, Recording, Sample, Scale, Series,
+    MIN_PERIOD_MS, MIN_SEARCH_SIGNIFICANCE, MIN_SIGNIFICANCE, Periods, Recording, Sample, Scale,
+    Series,
 };
 use crate::sums::{SumsRange, TurnSums};
 
@@ -88,6 +89,11 @@ impl History for Turns<'_> {
             return Vec::new();
         }
 
+        // When the waiting falls, the requests recover. That is no rise of the load.
+        if self.waiting(&periods.after) < self.waiting(&periods.before) {
+            return Vec::new();
+        }
+
         let clients = self.compare(periods);
         let mut seconds = periods.map(|columns| self.recording.seconds(columns));
         let load = before.requests() as f64 / seconds[0] * mean_hold(&before);
@@ -101,11 +107,12 @@ impl History for Turns<'_> {
         terms
     }
 
-    fn blames(cause: &WaitCause, member: &str) -> bool {
+    fn blamed(cause: &WaitCause) -> Vec<&str> {
         cause
             .clients()
-            .iter()
-            .any(|it| it.name.as_deref() == Some(member))
+            .into_iter()
+            .filter_map(|it| it.name.as_deref())
+            .collect()
     }
 
     fn clear_rise(&self, window: &Range<usize>) -> Option<Periods> {
@@ -115,6 +122,11 @@ impl History for Turns<'_> {
         };
         let more_waiting = self.more_waiting(window).filter(is_enough);
         more_waiting.or_else(|| self.always_busy(window).filter(is_enough))
+    }
+
+    /// The waiters of a lock are limited to its clients, so they do not pile up.
+    fn keeps_rising(&self, _: &Range<usize>) -> bool {
+        false
     }
 
     /// More waiting is assumed at a lock whose waiters cannot be seen.
@@ -136,7 +148,7 @@ impl Turns<'_> {
         const MIN_ADDED_WAITERS: f64 = 0.1;
 
         let series = self.share_series(|sums, _| sums.waited_ms, f64::sqrt);
-        let periods = series.highest_period(window, &self.recording)?;
+        let periods = series.highest_period(window, &self.recording, |_| true)?;
         let [before, after] = periods.map(|columns| self.waiting(columns));
 
         let is_clear = after >= 2.0 * before + MIN_ADDED_WAITERS

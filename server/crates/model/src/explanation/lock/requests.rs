@@ -103,9 +103,9 @@ pub(super) fn more_requests(
         });
     }
 
-    // Those that came are set off against those that left.
+    // Those that came are set off against those that left. One more among many is no cause.
     let [before, after] = client_counts(turns, periods, clients);
-    if after > before && has_names {
+    if after > before + before / 4 && has_names {
         let variance = moved
             .iter()
             .map(|it| load_variance(it, seconds))

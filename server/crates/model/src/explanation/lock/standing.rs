@@ -9,24 +9,55 @@ use zooscope_protocol::fact::wait_cause::WaitCause;
 use super::stalls::main_stalls;
 use super::turns::{MIN_TURNS, Turns, hold_growth, hold_sample};
 use crate::explanation::account::{Growth, MIN_STANDOUT_FACTOR, percent};
-use crate::explanation::change::MIN_SEARCH_SIGNIFICANCE;
+use crate::explanation::series::MIN_SEARCH_SIGNIFICANCE;
 use crate::saturating_u32;
 use crate::sums::{ClientName, LockSums, SumsRange, TurnSums};
 
 /// The minimum number of waits. With fewer, a single collision would decide where the waiting is.
 const MIN_WAITS: u64 = 10;
 
-/// Returns the causes of the waiting in these columns. A client is named only if nothing else
-/// explains the waiting.
+/// Returns the causes of the waiting in these columns. A client is named only if no key and no
+/// other lock explains the waiting.
 pub(super) fn causes(turns: &Turns<'_>, columns: &Range<usize>) -> Vec<WaitCause> {
     let sums = SumsRange::sum(&turns.cells, columns);
 
     let mut causes = Vec::from_iter(hot_key(turns, columns, &sums));
     causes.extend(nested_lock(&sums).or_else(|| main_stalls(turns, columns, &sums)));
-    if causes.is_empty() {
-        causes.extend(main_holder(turns, columns, &sums));
+    match causes.last() {
+        None => causes.extend(main_holder(turns, columns, &sums)),
+        Some(&WaitCause::Stalls {
+            count,
+            stall_ms,
+            usual_ms,
+            ..
+        }) => {
+            causes.extend(stalling_client(turns, &sums, count, [usual_ms, stall_ms]));
+        }
+        Some(_) => {}
     }
     causes
+}
+
+/// Names a client that has so many of `count` stalls that chance cannot explain it.
+fn stalling_client(
+    turns: &Turns<'_>,
+    sums: &LockSums<ClientName>,
+    count: u64,
+    [usual_ms, stall_ms]: [u64; 2],
+) -> Option<WaitCause> {
+    const MAX_CHANCE: f64 = 1e-4;
+
+    let (name, own) = sums.clients.iter().max_by_key(|(_, own)| own.caused_ms)?;
+    let excess_ms = own.held_ms.saturating_sub(own.holds * usual_ms);
+    let chance = (own.holds as f64 / sums.total.holds as f64).powf(count as f64);
+
+    (percent(excess_ms, count * stall_ms) >= 90 && own.holds >= count && chance <= MAX_CHANCE).then(
+        || WaitCause::MainHolder {
+            client: turns.label(name),
+            percent: percent(own.caused_ms, sums.total.waited_ms),
+            part: Part::default(),
+        },
+    )
 }
 
 /// Finds a lock that accounts for at least half of the waiting in its family.

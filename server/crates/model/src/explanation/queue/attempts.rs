@@ -4,6 +4,7 @@
 //! to some values of a field, to some consumers, to some unknown items, or to all attempts.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::fact::backlog_cause::BacklogCause;
@@ -14,6 +15,7 @@ use crate::explanation::account::{
     Factor, Growth, InnerWaits, Term, added_inner_wait_ms, client_label, keep_large, percent,
     standouts,
 };
+use crate::explanation::series::Periods;
 use crate::sums::{AttemptSums, Histogram};
 
 /// The consumers, or the values of a field, whose attempts take longer than the others.
@@ -27,17 +29,16 @@ pub(super) struct SlowGroup {
 
 pub(super) fn longer_attempts(
     items: &Items<'_>,
+    periods: &Periods,
     flows: [Flow; 2],
     details: &[Details; 2],
 ) -> Vec<Term<BacklogCause>> {
     const MIN_COMMON_FACTOR: f64 = 1.2;
-    /// The share of the growth from which it belongs to some items, and not to all.
-    const MIN_TAIL_SHARE: f64 = 0.24;
 
     let [before_ms, after_ms] = flows.map(Flow::attempt_ms);
     let [earlier, later] = details.each_ref().map(|it| relative_variance(&it.attempts));
     let variance =
-        earlier / flows[0].attempts as f64 + later.max(earlier) / flows[1].attempts as f64;
+        earlier / flows[0].counted_attempts() + later.max(earlier) / flows[1].counted_attempts();
     let mut rest = Growth {
         log: (after_ms / before_ms).ln(),
         variance,
@@ -65,12 +66,10 @@ pub(super) fn longer_attempts(
         });
     }
 
-    let group = slow_group(items, &details[0], &details[1]).filter(|_| !is_lock_main);
+    let group =
+        slow_group(items, &periods.after, &details[0], &details[1]).filter(|_| !is_lock_main);
     let group = group.filter(|it| it.excess[0] < it.excess[1] / 2.0);
-    let is_tail = group.is_none()
-        && !is_lock_main
-        && details.iter().all(|it| it.attempts.count() >= MIN_ATTEMPTS)
-        && tail(&details[1].attempts) - tail(&details[0].attempts) >= MIN_TAIL_SHARE * rest.log;
+    let is_tail = group.is_none() && !is_lock_main && is_uneven(flows, details, rest.log);
     if let Some(group) = group {
         let size = group.excess[1] - group.excess[0];
         rest.log -= size;
@@ -105,6 +104,18 @@ pub(super) fn longer_attempts(
     terms
 }
 
+/// Whether a growth of the mean comes from some attempts, and not from all. That shows as a longer
+/// tail of the durations, or in attempts that do not end.
+fn is_uneven(flows: [Flow; 2], details: &[Details; 2], growth: f64) -> bool {
+    const MIN_TAIL_SHARE: f64 = 0.24;
+    const MIN_ENDED_SHARE: f64 = 0.3;
+
+    let [before, after] = flows.map(|it| it.ended_ms.max(1) as f64 / it.counted_attempts());
+    let has_longer_tail = details.iter().all(|it| it.attempts.count() >= MIN_ATTEMPTS)
+        && tail(&details[1].attempts) - tail(&details[0].attempts) >= MIN_TAIL_SHARE * growth;
+    has_longer_tail || (after / before).ln() < MIN_ENDED_SHARE * growth
+}
+
 /// Finds the lock that adds the most waiting to an average attempt, and returns that time.
 fn slower_lock(details: &[Details; 2]) -> Option<(&ZnodePath, f64)> {
     let added = details[1].inner_locks.keys().map(|lock| {
@@ -123,19 +134,29 @@ fn slower_lock(details: &[Details; 2]) -> Option<(&ZnodePath, f64)> {
         .max_by(|a, b| a.1.total_cmp(&b.1))
 }
 
-/// Finds the consumers or the values of a field that stand out most clearly in `after`. Slow items
-/// make their consumers look slow, and the reverse, so only one of them is named.
+/// Finds the consumers or the values of a field that stand out most clearly in `after`, which has
+/// the sums of `columns`. Slow items make their consumers look slow, and the reverse, so only one
+/// of them is named.
 pub(super) fn slow_group(
     items: &Items<'_>,
+    columns: &Range<usize>,
     before: &Details,
     after: &Details,
 ) -> Option<SlowGroup> {
+    /// A consumer hangs if its attempt still runs, and is this much longer than any finished one.
+    const HANG_FACTOR: u64 = 4;
+
     let (durations, part) = ([&before.attempts, &after.attempts], Part::default());
+    let limit_ms = HANG_FACTOR * before.attempts.max_ms().max(after.attempts.max_ms());
+    let hangs = |own: AttemptSums| {
+        columns.end >= items.end && own.busy_ms >= own.total_ms + own.total_ms.max(limit_ms)
+    };
 
     let consumers = slow_members(
         [&before.consumers, &after.consumers],
         |it| *it,
         durations,
+        hangs,
         |names, usual_ms, slow_ms| {
             let consumers = names
                 .iter()
@@ -160,6 +181,7 @@ pub(super) fn slow_group(
             [earlier, &sums.values],
             |it| it.attempts,
             durations,
+            |_| false,
             |values, usual_ms, slow_ms| {
                 let values = Vec::from_iter(values.iter().map(|value| &***value));
                 let values = Some(items.field_values(field, &values));
@@ -178,11 +200,12 @@ pub(super) fn slow_group(
 }
 
 /// Finds the members whose attempts take longer than those of the rest in the later period.
-/// `durations` has all attempts of both periods.
+/// `durations` has all attempts of both periods. A member that `hangs` needs no finished attempts.
 fn slow_members<K: Ord, V>(
     members: [&BTreeMap<K, V>; 2],
     attempts: fn(&V) -> AttemptSums,
     durations: [&Histogram; 2],
+    hangs: impl Fn(AttemptSums) -> bool,
     cause: impl FnOnce(&[&K], u64, u64) -> BacklogCause,
 ) -> Option<SlowGroup> {
     /// One or two long attempts say more about their items than about their consumer.
@@ -218,7 +241,9 @@ fn slow_members<K: Ord, V>(
     let mut keys = found.keys;
     keys.retain(|key| {
         let own = attempts(&members[1][*key]);
-        own.count >= MIN_FINISHED && own.total_ms as f64 / own.count as f64 >= MIN_FACTOR * rest_ms
+        hangs(own)
+            || own.count >= MIN_FINISHED
+                && own.total_ms as f64 / own.count as f64 >= MIN_FACTOR * rest_ms
     });
     keep_large(&mut keys, |key| {
         let own = attempts(&members[1][*key]);
@@ -253,7 +278,11 @@ fn slow_members<K: Ord, V>(
     };
     Some(SlowGroup {
         cause: cause(&keys, mean_ms(rest[1]) as u64, mean_ms(own[1]) as u64),
-        significance: found.significance.min(finished.significance()),
+        significance: if hangs(own[1]) {
+            found.significance
+        } else {
+            found.significance.min(finished.significance())
+        },
         excess,
     })
 }

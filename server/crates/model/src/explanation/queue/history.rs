@@ -14,7 +14,7 @@ use crate::explanation::series::{MIN_PERIOD_MS, Periods, Recording, Sample, Scal
 use crate::sums::{AttemptSums, SumsRange};
 
 /// The smallest backlog, and the smallest rise of one, that is worth an explanation.
-pub(super) const MIN_BACKLOG: f64 = 20.0;
+pub(super) const MIN_BACKLOG: f64 = 24.0;
 
 impl History for Items<'_> {
     type Cause = BacklogCause;
@@ -67,14 +67,18 @@ impl History for Items<'_> {
         series
     }
 
-    fn blames(cause: &BacklogCause, member: &str) -> bool {
+    fn blamed(cause: &BacklogCause) -> Vec<&str> {
         match cause {
             BacklogCause::SlowConsumers { consumers, .. } => consumers
                 .iter()
-                .any(|it| it.name.as_deref() == Some(member)),
+                .filter_map(|it| it.name.as_deref())
+                .collect(),
             _ => cause
                 .values()
-                .is_some_and(|it| it.values.iter().any(|value| value == member)),
+                .iter()
+                .flat_map(|it| &it.values)
+                .map(String::as_str)
+                .collect(),
         }
     }
 
@@ -102,7 +106,7 @@ impl History for Items<'_> {
         let earlier_rise = self.peak(&(window.start..start)).1 - usual;
         let flow = self.flow(&(start..top + 1));
         let is_fast = rise >= 3.0 * ((flow.arrived + flow.finished) as f64).sqrt();
-        let is_high = rise >= (5.0 * earlier_rise).max(2.0 * MIN_BACKLOG);
+        let is_high = rise >= (5.0 * earlier_rise).max(1.5 * MIN_BACKLOG);
 
         let after = start..self.return_to(usual, &(top..window.end));
         let is_clear = rise >= MIN_BACKLOG.max(2.0 * earlier_rise) && (is_fast || is_high);
@@ -110,6 +114,14 @@ impl History for Items<'_> {
             before: window.start..start,
             after,
         })
+    }
+
+    fn keeps_rising(&self, columns: &Range<usize>) -> bool {
+        let backlogs = Vec::from_iter(columns.clone().filter_map(|column| self.backlog(column)));
+        let (Some(first), Some(last)) = (backlogs.first(), backlogs.last()) else {
+            return false;
+        };
+        *first >= MIN_BACKLOG / 2.0 && last >= first && backlogs.iter().all(|it| *it >= first / 2.0)
     }
 
     fn is_strained(&self, periods: &Periods) -> bool {

@@ -38,6 +38,8 @@ pub(super) struct Flow {
     /// The attempts that ended, including those that were too short to be read.
     pub(super) attempts: u64,
     pub(super) busy_ms: u64,
+    /// The whole duration of the attempts that ended.
+    pub(super) ended_ms: u64,
     /// The number of waiting items, multiplied by the time.
     pub(super) waiting_ms: u64,
     /// The number of consumers, multiplied by the time.
@@ -243,6 +245,7 @@ impl Flow {
         self.returned += items.returned;
         self.attempts += attempts.count + items.unread;
         self.busy_ms += attempts.busy_ms;
+        self.ended_ms += attempts.total_ms;
         self.waiting_ms += items.waiting_ms.unwrap_or(0);
         self.consumer_ms += u64::from(sums.max_consumers.unwrap_or(0)) * sums.recorded_ms;
     }
@@ -254,7 +257,14 @@ impl Flow {
     /// Returns the mean time of an attempt. The attempts that still run count with their time, so
     /// that a slow one shows before it ends.
     pub(super) fn attempt_ms(self) -> f64 {
-        self.busy_ms as f64 / self.attempts.max(1) as f64
+        self.busy_ms as f64 / self.counted_attempts()
+    }
+
+    /// Returns the number of attempts that ended, but at least the number of those that ran at the
+    /// same time.
+    pub(super) fn counted_attempts(self) -> f64 {
+        let running = self.busy_ms as f64 / 1_000.0 / self.seconds.max(0.001);
+        (self.attempts as f64).max(running).max(1.0)
     }
 
     pub(super) fn attempts_per_item(self) -> f64 {

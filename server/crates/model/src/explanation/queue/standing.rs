@@ -11,7 +11,8 @@ use super::items::{Details, Flow, Items, MIN_ATTEMPTS};
 use super::priorities::starvation;
 use super::terms::repetition;
 use crate::explanation::account::{Growth, percent};
-use crate::explanation::change::{History as _, MIN_SEARCH_SIGNIFICANCE};
+use crate::explanation::change::History as _;
+use crate::explanation::series::MIN_SEARCH_SIGNIFICANCE;
 
 /// The share of the consumers' time from which a cause is named.
 const MIN_PERCENT: u32 = 25;
@@ -51,7 +52,7 @@ pub(super) fn all_causes(items: &Items<'_>, columns: &Range<usize>) -> Vec<Backl
     let (flow, details) = (items.flow(columns), items.details(columns));
     let mut causes = Vec::from_iter(lock_waits(flow, &details));
 
-    let group = slow_group(items, &Details::default(), &details);
+    let group = slow_group(items, columns, &Details::default(), &details);
     causes.extend(
         group
             .filter(|it| causes.is_empty() && it.excess[1] >= MIN_EXCESS)
@@ -105,6 +106,8 @@ fn lock_waits(flow: Flow, details: &Details) -> Option<BacklogCause> {
 fn listing(items: &Items<'_>, end: usize) -> Option<BacklogCause> {
     const MIN_DEPTH: f64 = 100.0;
     const MIN_FACTOR: f64 = 1.4;
+    /// No listing takes longer than this for each item in the queue.
+    const MAX_MS_PER_ITEM: f64 = 50.0;
 
     let saturated = (0..end).filter(|column| items.is_saturated(*column));
     let mut saturated = Vec::from_iter(saturated.filter_map(|it| Some((items.backlog(it)?, it))));
@@ -131,7 +134,9 @@ fn listing(items: &Items<'_>, end: usize) -> Option<BacklogCause> {
         && long.1 >= MIN_ATTEMPTS
         && whole.is_at_least(MIN_FACTOR)
         && whole.significance() >= MIN_SEARCH_SIGNIFICANCE - 1.0
-        && is_gradual;
+        && is_gradual
+        && long.2 / long.1 as f64 - short.2 / short.1 as f64
+            <= MAX_MS_PER_ITEM * (long.0 - short.0);
 
     is_listing.then(|| BacklogCause::Listing {
         short_depth: short.0 as u64,

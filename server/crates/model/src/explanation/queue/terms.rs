@@ -21,9 +21,9 @@ pub(super) fn terms(items: &Items<'_>, periods: &Periods) -> Vec<Term<BacklogCau
 
     if items.has_claims {
         terms.extend(fewer_consumers(items, periods, flows[1]));
-        if flows[1].attempts > 0 {
+        if flows[1].busy_ms > 0 {
             terms.push(repeated_work(items, periods, flows, &details[1]));
-            terms.extend(longer_attempts(items, flows, &details));
+            terms.extend(longer_attempts(items, periods, flows, &details));
         }
     } else {
         terms.push(fewer_departures(items, periods, flows));

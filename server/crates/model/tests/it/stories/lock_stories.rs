@@ -166,7 +166,12 @@ fn more_demand() -> Vec<LockStory> {
         ),
         deployment(
             "rename, with two more",
-            (even().or(MoreClients).or(MoreRequests).or(MoreWaiting)).with(Change::Optional),
+            (even()
+                .or(MainHolder)
+                .or(MoreClients)
+                .or(MoreRequests)
+                .or(MoreWaiting))
+            .with(Change::Optional),
             5,
         ),
     ]
