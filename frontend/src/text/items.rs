@@ -20,6 +20,9 @@ pub fn queue_sentence(queue: &Queue) -> String {
             let count = findings
                 .filter(|it| it.code() == FindingCode::PoisonLoop)
                 .count();
+            if count == 0 {
+                return "Items keep coming back".to_owned();
+            }
             return several_poison_items(count, MAX_REPORTED_ITEMS)
                 .unwrap_or_else(|| "One item keeps coming back".to_owned());
         }

@@ -107,10 +107,23 @@ pub(super) fn verdict(
     if queue.kind == QueueKind::DeadLetter {
         return QueueVerdict::default();
     }
-    if let Some(state) = fault_state(revision, findings) {
-        return state.into();
+    // The state must not flicker between one poison item and the next.
+    let has_hidden = revision.hidden_children(&queue.items) > 0;
+    let record = revision
+        .observations
+        .queues
+        .get(path)
+        .filter(|_| !has_hidden);
+    let keeps_failing = record.is_some_and(|it| it.returning_items.keeps_failing(revision.at));
+
+    match fault_state(revision, findings) {
+        None | Some(QueueState::FallingBehind) if keeps_failing && queue.depth > 0 => {
+            return QueueState::PoisonItem.into();
+        }
+        Some(state) => return state.into(),
+        None => {}
     }
-    if revision.hidden_children(&queue.items) > 0 {
+    if has_hidden {
         return QueueState::NotKnownYet.into();
     }
 

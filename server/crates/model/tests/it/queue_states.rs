@@ -525,6 +525,33 @@ fn poison_item_gives_way_to_a_stop_without_workers() {
 }
 
 #[test]
+fn state_stays_between_one_poison_item_and_the_next() {
+    let mut run = Run::new(LOCKING);
+    run.work(40, 2);
+    let fail_then_finish = |run: &mut Run| {
+        for _ in 0..7 {
+            let (item, claim) = run.claim();
+            run.wait(1);
+            run.zk.delete(&claim);
+            run.waiting.push_front(item);
+            run.wait(1);
+        }
+        run.work(10, 2);
+    };
+
+    fail_then_finish(&mut run);
+    assert_ne!(run.queue().state, Some(PoisonItem));
+
+    fail_then_finish(&mut run);
+    run.claim();
+    run.wait(1);
+    assert_eq!(run.queue().state, Some(PoisonItem));
+
+    run.wait(180);
+    assert_ne!(run.queue().state, Some(PoisonItem));
+}
+
+#[test]
 fn sample_of_an_older_version_has_no_state() {
     let mut sample = serde_json::to_value(Run::new(PLAIN).queue()).unwrap();
     for field in [

@@ -37,6 +37,8 @@ pub(crate) struct ReturningItems {
     departure_order: imbl::Vector<(Timestamp, u64)>,
     /// The hashes of the data that different items have had, the newest first.
     shared_data: Arc<[u64]>,
+    /// The times at which the last two items became poison items, the latest first.
+    poisoned_at: [Option<Timestamp>; 2],
     pub(crate) attempts: Attempts,
 }
 
@@ -118,14 +120,18 @@ impl ReturningItems {
         });
 
         for event in events.iter_mut().filter(|event| is_work(event)) {
-            match event {
+            let returned = match event {
                 ItemEvent::Left { item, .. } => {
                     let data = whole_data(before, item);
                     self.item_deleted(queue.item_kind, &ZnodeId::of(item), data, at);
+                    None
                 }
                 ItemEvent::Arrived { item, replaces } => {
                     let (id, data) = (ZnodeId::of(item), whole_data(after, item));
                     *replaces = self.item_created(queue.item_kind, id, data, claimed.as_ref(), at);
+                    replaces
+                        .and_then(|_| hash(queue.item_kind, data))
+                        .map(ItemKey::Data)
                 }
                 ItemEvent::Returned { item, .. } => {
                     let key = ItemKey::Znode(ZnodeId::of(item));
@@ -133,13 +139,30 @@ impl ReturningItems {
                     if let Some(item) = self.returned.get_mut(&key) {
                         Arc::make_mut(item).has_claims_beside = queue.has_claims_beside_items();
                     }
+                    Some(key)
                 }
-                ItemEvent::Claimed { .. } | ItemEvent::Unread { .. } => {}
+                ItemEvent::Claimed { .. } | ItemEvent::Unread { .. } => None,
+            };
+
+            let item = returned.and_then(|key| self.returned.get(&key));
+            if item.is_some_and(|item| item.times == change.thresholds.returns) {
+                self.poisoned_at = [Some(at), self.poisoned_at[0]];
             }
         }
 
         self.attempts
             .update(events, change.is_complete && queue.shows_attempts());
+    }
+
+    /// Whether one item after another becomes a poison item. There may be none at the moment,
+    /// because each succeeds or is given up in the end.
+    pub(crate) fn keeps_failing(&self, now: Timestamp) -> bool {
+        const MAX_INTERVAL_MS: u64 = 150_000;
+
+        let [Some(latest), Some(earlier)] = self.poisoned_at else {
+            return false;
+        };
+        earlier.millis_until(latest).max(latest.millis_until(now)) <= MAX_INTERVAL_MS
     }
 
     pub(super) fn has_old(&self, now: Timestamp) -> bool {
@@ -175,6 +198,7 @@ impl ReturningItems {
             .find(|(_, item)| item.znode.czxid == czxid);
         if let Some(key) = item.map(|(key, _)| key.clone()) {
             self.returned.remove(&key);
+            self.poisoned_at = [None; 2];
         }
     }
 
@@ -183,6 +207,7 @@ impl ReturningItems {
         let item = self.returned.iter().find(|(_, item)| item.znode == *znode);
         if let Some(key) = item.map(|(key, _)| key.clone()) {
             self.returned.remove(&key);
+            self.poisoned_at = [None; 2];
         }
     }
 

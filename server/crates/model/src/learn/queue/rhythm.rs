@@ -15,8 +15,8 @@ use crate::tree::thresholds::Thresholds;
 const MIN_BATCH_ITEMS: u32 = 3;
 /// A batch may last this many times as long as its items have waited.
 const MAX_BATCH_FACTOR: u64 = 3;
-/// A pause is no chance if this many items would have left during it, at the pace before it.
-const MIN_MISSED_DEPARTURES: u64 = 8;
+/// A batch is no chance if steady departures would form it with at most this probability.
+const MAX_BATCH_CHANCE: f64 = 0.000_5;
 /// The longest time for which the mirror may be disconnected while that time still counts as part
 /// of a pause.
 const MAX_LAPSE_MS: u64 = 10_000;
@@ -286,8 +286,9 @@ impl QueueRhythm {
         if pause_ms >= tick.thresholds.long_pause_ms() {
             let batch = self.run.filter(|run| {
                 let run_ms = run.since.millis_until(tick.at).saturating_sub(pause_ms);
-                let missed = u64::from(run.departures).saturating_mul(pause_ms) / run_ms.max(1);
-                run.departures >= MIN_BATCH_ITEMS && missed >= MIN_MISSED_DEPARTURES
+                let share = run_ms as f64 / run_ms.saturating_add(pause_ms) as f64;
+                run.departures >= MIN_BATCH_ITEMS
+                    && share.powf(run.departures.into()) <= MAX_BATCH_CHANCE
             });
             let interval_ms = batch.map(|batch| batch.since.millis_until(tick.at));
             self.run = Some(Run {
