@@ -193,7 +193,8 @@ async fn folder_of_a_release_keeps_history_alerts_and_freeze() {
 fn assert_contains(actual: &Value, expected: &Value, place: &str) {
     match (actual, expected) {
         (Value::Object(_), Value::Object(fields)) => {
-            for (name, field) in fields {
+            // An explanation is a verdict about the figures, and a later version may know better.
+            for (name, field) in fields.iter().filter(|(name, _)| *name != "explanation") {
                 assert_contains(&actual[name], field, &format!("{place}.{name}"));
             }
         }

@@ -8,7 +8,7 @@ use zooscope_protocol::fact::wait_cause::WaitCause;
 
 use super::stalls::main_stalls;
 use super::turns::{MIN_TURNS, Turns, hold_growth, hold_sample};
-use crate::explanation::account::{Growth, MIN_STANDOUT_FACTOR, percent};
+use crate::explanation::account::{Growth, percent};
 use crate::explanation::series::MIN_SEARCH_SIGNIFICANCE;
 use crate::saturating_u32;
 use crate::sums::{ClientName, LockSums, SumsRange, TurnSums};
@@ -167,6 +167,8 @@ fn main_holder(
 /// Whether a client holds longer or more often than the others, by more than chance can explain. A
 /// few unlucky holds can cause much waiting, but they change neither figure.
 fn differs(sums: &LockSums<ClientName>, name: &ClientName, own: &TurnSums) -> bool {
+    const MIN_FACTOR: f64 = 1.25;
+
     let others = sums.total.without(own);
     let longer = hold_growth(&others, own, hold_sample(&others).variance());
 
@@ -175,7 +177,6 @@ fn differs(sums: &LockSums<ClientName>, name: &ClientName, own: &TurnSums) -> bo
     let oftener = Growth::of_rate([busiest, own.holds], [1.0; 2], 1.0);
 
     [longer, oftener].into_iter().any(|growth| {
-        growth.is_at_least(MIN_STANDOUT_FACTOR)
-            && growth.significance() >= MIN_SEARCH_SIGNIFICANCE - 1.0
+        growth.is_at_least(MIN_FACTOR) && growth.significance() >= MIN_SEARCH_SIGNIFICANCE - 1.0
     })
 }
