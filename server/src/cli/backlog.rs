@@ -55,7 +55,8 @@ fn ranking(queues: &[RankedQueue]) -> String {
     let row = |queue: &RankedQueue| {
         let figures = &queue.figures;
         let rate_of = |count: u64| rate(per_minute(count, figures.recorded_ms));
-        let empty_in_ms = queue.needs.and_then(|needs| needs.empty_in_ms);
+        let needs = queue.needs.filter(|_| queue.waiting != Some(0));
+        let empty_in_ms = needs.and_then(|needs| needs.empty_in_ms);
         [
             cell(&queue.path),
             cell(queue.behind_ms.map(format_short_duration)),
@@ -176,10 +177,13 @@ fn describe_needs(needs: &QueueNeeds, waiting: Option<u32>) -> String {
 
     let enough = needs.enough_consumers();
     let noun = if enough == 1 { "consumer" } else { "consumers" };
-    let present = needs.consumers;
-    sentences.push(format!(
-        "It needs {enough} {noun} to keep up, and has {present}."
-    ));
+
+    // Idle consumers cannot be seen, so there may be more of them while no item waits.
+    let present = match waiting {
+        Some(0) => String::new(),
+        _ => format!(", and has {}", needs.consumers),
+    };
+    sentences.push(format!("It needs {enough} {noun} to keep up{present}."));
     sentences.join(" ")
 }
 
@@ -351,6 +355,19 @@ mod tests {
         ] {
             assert!(words.contains(expected), "{expected}: {one}");
         }
+    }
+
+    #[test]
+    fn empty_queue_has_no_forecast_and_no_count_of_idle_consumers() {
+        let mut profile = slow_items();
+        let queue = &mut profile.queues[0];
+        queue.waiting = Some(0);
+        queue.needs.as_mut().unwrap().empty_in_ms = Some(0);
+
+        let one = report(&profile, 20);
+        assert!(one.contains("It needs 5 consumers to keep up."), "{one}");
+        let all = ranking(&profile.queues);
+        assert!(!all.contains(&format_duration(0)), "{all}");
     }
 
     #[test]
