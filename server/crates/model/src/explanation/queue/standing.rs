@@ -106,8 +106,8 @@ fn lock_waits(flow: Flow, details: &Details) -> Option<BacklogCause> {
 fn listing(items: &Items<'_>, end: usize) -> Option<BacklogCause> {
     const MIN_DEPTH: f64 = 100.0;
     const MIN_FACTOR: f64 = 1.4;
-    /// No listing takes longer than this for each item in the queue.
-    const MAX_MS_PER_ITEM: f64 = 50.0;
+    /// No listing takes longer than this for each item in the queue, even if it reads them all.
+    const MAX_MS_PER_ITEM: f64 = 5.0;
 
     let saturated = (0..end).filter(|column| items.is_saturated(*column));
     let mut saturated = Vec::from_iter(saturated.filter_map(|it| Some((items.backlog(it)?, it))));
