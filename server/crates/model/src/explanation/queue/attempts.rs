@@ -276,8 +276,10 @@ fn slow_members<K: Ord, V>(
         log,
         variance: variance / own[1].count as f64,
     };
+    // Each member that hangs has one attempt, which has not ended.
+    let slow_ms = own[1].busy_ms / own[1].count.max(keys.len() as u64);
     Some(SlowGroup {
-        cause: cause(&keys, mean_ms(rest[1]) as u64, mean_ms(own[1]) as u64),
+        cause: cause(&keys, mean_ms(rest[1]) as u64, slow_ms),
         significance: if hangs(own[1]) {
             found.significance
         } else {
