@@ -22,6 +22,7 @@ pub(super) fn needs(
 ) -> Option<QueueNeeds> {
     /// The share of their time that the consumers must have left for the queue to become empty.
     const MIN_SPARE: f64 = 0.05;
+    const MIN_FLOOD_S: f64 = 120.0;
 
     let has = |is_wanted: fn(&BacklogCause) -> bool| causes.iter().any(is_wanted);
     if !items.has_claims
@@ -39,6 +40,11 @@ pub(super) fn needs(
     let last = items.columns[..end].iter().rev().flatten().next()?;
     let recent = steady_columns(items, end, changed);
     let flow = items.flow_of(recent.iter().copied());
+
+    // Arrivals that have only just risen may be a burst, which has no rate.
+    if flow.seconds < MIN_FLOOD_S && has(|it| matches!(it, BacklogCause::MoreArrivals { .. })) {
+        return None;
+    }
 
     // Without consumers, only the earlier attempts show how long an item takes.
     let all = Vec::from_iter(0..end);
