@@ -44,7 +44,12 @@ pub fn assess_queue(
         past,
         period,
         |range| Items::of(range, path),
-        |items, change, columns| extent(items, change).overlaps(columns),
+        |items, change, columns| {
+            // A change that has ended still explains the backlog that it has left behind.
+            let mut periods = extent(items, change);
+            periods.after.end = recovery(items, &change.periods).end;
+            periods.overlaps(columns)
+        },
     );
     let Some(Finding {
         history: items,
@@ -105,7 +110,14 @@ fn explain_change(
         cause.part_mut().has_ended = until.is_some();
     }
 
-    let [before, after] = periods.map(|columns| items.load(columns));
+    let [before, mut after] = periods.map(|columns| items.load(columns));
+    let remaining = items.remaining_consumers(&periods.after);
+    if remaining < after.consumers {
+        // The time of the change is that of the first cause, and these consumers left later.
+        causes.sort_by_key(|it| matches!(it, BacklogCause::FewerConsumers { .. }));
+        after.consumers = remaining;
+    }
+
     let since = grid.start_of(periods.after.start);
     (
         causes,

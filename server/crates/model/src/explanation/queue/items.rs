@@ -156,6 +156,23 @@ impl<'a> Items<'a> {
         counts.get(counts.len() / 2).copied()
     }
 
+    /// Returns the median of the number of consumers, or their number at the end if that is
+    /// certainly lower. They may leave long after another change has begun.
+    pub(super) fn remaining_consumers(&self, columns: &Range<usize>) -> Option<u32> {
+        const END_MS: u64 = 120_000;
+
+        let median = self.consumers(columns)?;
+        let last = columns.clone().rev();
+        let last = last.take_while(|it| self.recording.millis(&(it + 1..columns.end)) < END_MS);
+        let counts = last.map(|column| {
+            let count = self.columns[column].and_then(|sums| sums.max_consumers);
+            count
+                .filter(|_| self.is_saturated(column))
+                .unwrap_or(median)
+        });
+        Some(counts.max()?.min(median))
+    }
+
     /// Returns the column in which the consumers of a change have left. They are counted for a
     /// while longer, unless the console learns that their sessions have ended.
     pub(super) fn departure(&self, periods: &Periods) -> usize {

@@ -163,24 +163,34 @@ fn fewer_departures(
 fn fewer_consumers(items: &Items<'_>, periods: &Periods, flow: Flow) -> Option<Term<BacklogCause>> {
     let (before, after) = (
         items.consumers(&periods.before)?,
-        items.consumers(&periods.after)?,
+        items.remaining_consumers(&periods.after)?,
     );
     let saturated = items.flow_of(periods.after.clone().filter(|it| items.is_saturated(*it)));
+    let is_certain = saturated.seconds >= flow.seconds / 3.0 && !is_routine(items, periods, after);
 
     Some(Term {
         factor: Factor::Consumers,
         size: (f64::from(before) / f64::from(after).max(0.5)).ln(),
-        significance: if saturated.seconds >= flow.seconds / 3.0 {
-            f64::INFINITY
-        } else {
-            0.0
-        },
+        significance: if is_certain { f64::INFINITY } else { 0.0 },
         cause: (after < before).then_some(BacklogCause::FewerConsumers {
             before,
             after,
             part: Part::default(),
         }),
     })
+}
+
+/// Whether items have often waited for so few consumers, with a similar backlog. That is so if the
+/// consumers run on a schedule.
+fn is_routine(items: &Items<'_>, periods: &Periods, consumers: u32) -> bool {
+    let earlier = 0..periods.after.start;
+    let alike = items.flow_of(earlier.clone().filter(|column| {
+        let count = items.columns[*column].and_then(|sums| sums.max_consumers);
+        count.is_some_and(|it| it <= consumers) && items.is_saturated(*column)
+    }));
+
+    alike.seconds >= items.recording.seconds(&earlier) / 3.0
+        && items.peak(&periods.after).1 <= 2.0 * items.peak(&earlier).1
 }
 
 fn repeated_work(

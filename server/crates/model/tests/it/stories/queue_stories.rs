@@ -71,6 +71,18 @@ fn with_claims() -> Vec<QueueStory> {
                 Truth::new(LongerAttempts, &[]).with(Change::Ended),
             )
         },
+        QueueStory {
+            timing: Timing {
+                lasts: 600.0,
+                shown: 60.0,
+                ..Timing::new(300.0..330.0, 1_170.0)
+            },
+            ..story(
+                "backlog of an ended change",
+                Fault::AllSlow,
+                Truth::new(LongerAttempts, &[]).with(Change::Began),
+            )
+        },
         twin(),
     ]
 }
