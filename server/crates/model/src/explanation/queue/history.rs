@@ -137,9 +137,11 @@ impl History for Items<'_> {
             && (waits_more || is_busy && after.waiting() >= 0.25)
     }
 
-    /// A queue is in trouble if its backlog at the end is the work of at least half a minute.
+    /// A queue is in trouble if its backlog at the end is the work of half a minute, or that of ten
+    /// minutes for a small one.
     fn is_in_trouble(&self, columns: &Range<usize>) -> bool {
-        const MIN_WAIT_S: f64 = 30.0;
+        /// Each pair is a number of items, and the seconds that they take.
+        const BOUNDS: [(f64, f64); 2] = [(MIN_BACKLOG, 30.0), (5.0, 600.0)];
 
         let backlog = columns
             .clone()
@@ -147,7 +149,9 @@ impl History for Items<'_> {
             .find_map(|column| self.backlog(column))
             .unwrap_or(0.0);
         let flow = self.flow(columns);
-        backlog >= MIN_BACKLOG && backlog * flow.seconds >= MIN_WAIT_S * flow.finished as f64
+        BOUNDS.iter().any(|(items, seconds)| {
+            backlog >= *items && backlog * flow.seconds >= seconds * flow.finished as f64
+        })
     }
 }
 
