@@ -192,12 +192,24 @@ pub(super) fn keep_large<K>(keys: &mut Vec<K>, size: impl Fn(&K) -> f64) {
     keys.retain(|key| size(key) >= largest / 4.0);
 }
 
+/// Finds the inner lock that adds the most waiting to an average hold or attempt, and returns that
+/// time. `waits` gives the waits at a lock in both periods.
+pub(super) fn slower_inner_lock<'a>(
+    locks: impl Iterator<Item = &'a ZnodePath>,
+    waits: impl Fn(&ZnodePath) -> [InnerWaits; 2],
+) -> Option<(&'a ZnodePath, f64)> {
+    locks
+        .map(|lock| (lock, added_inner_wait_ms(waits(lock))))
+        .filter(|(_, ms)| *ms > 0.0)
+        .max_by(|a, b| a.1.total_cmp(&b.1))
+}
+
 /// Returns how much longer an average hold or attempt waits for an inner lock than before.
 ///
 /// The turns at the inner lock may come from an unrelated thread of the same session. Longer holds
 /// would then enclose more of them, so only the earlier number of turns is counted, unless the
 /// inner lock is new.
-pub(super) fn added_inner_wait_ms([before, after]: [InnerWaits; 2]) -> f64 {
+fn added_inner_wait_ms([before, after]: [InnerWaits; 2]) -> f64 {
     let frequency = |it: InnerWaits| it.turns as f64 / it.outer.max(1) as f64;
     let wait_ms = |it: InnerWaits| it.waited_ms as f64 / it.turns.max(1) as f64;
 

@@ -17,8 +17,8 @@ use super::turns::{
     Client, MIN_HOLDS, MIN_TURNS, Turns, hold_growth, hold_sample, mean_hold, sum, typical_ms,
 };
 use crate::explanation::account::{
-    Factor, Growth, InnerWaits, MIN_STANDOUT_FACTOR, Standouts, Term, added_inner_wait_ms,
-    keep_large, percent, standouts,
+    Factor, Growth, InnerWaits, MIN_STANDOUT_FACTOR, Standouts, Term, keep_large, percent,
+    slower_inner_lock, standouts,
 };
 use crate::explanation::series::Periods;
 use crate::saturating_u32;
@@ -71,7 +71,8 @@ pub(super) fn longer_holds(
     let mut terms = Vec::from_iter(stall_term(turns, periods, &sums, seconds));
 
     let mut excuse = Excuse::default();
-    if let Some((lock, added_ms)) = slower_inner_lock(&sums) {
+    let waits = |lock: &ZnodePath| sums.each_ref().map(|it| inner_waits(it, lock));
+    if let Some((lock, added_ms)) = slower_inner_lock(sums[1].nested.keys(), waits) {
         excuse.inner_ms = added_ms * sums[1].total.holds as f64;
         let percent = percent(sums[1].nested[lock].waited_ms, sums[1].total.held_ms);
         terms.push(Term {
@@ -228,22 +229,13 @@ fn added_ms(group: &[&Client<'_>]) -> u64 {
     after_ms.saturating_sub(before_ms)
 }
 
-/// Finds the inner lock that adds the most waiting to an average hold, and returns that time.
-fn slower_inner_lock(sums: &[LockSums<ClientName>; 2]) -> Option<(&ZnodePath, f64)> {
-    let added = sums[1].nested.keys().map(|lock| {
-        let waits = sums.each_ref().map(|sums| {
-            let nested = sums.nested.get(lock).copied().unwrap_or_default();
-            InnerWaits {
-                outer: sums.total.holds,
-                turns: nested.turns,
-                waited_ms: nested.waited_ms,
-            }
-        });
-        (lock, added_inner_wait_ms(waits))
-    });
-    added
-        .filter(|(_, ms)| *ms > 0.0)
-        .max_by(|a, b| a.1.total_cmp(&b.1))
+fn inner_waits(sums: &LockSums<ClientName>, lock: &ZnodePath) -> InnerWaits {
+    let nested = sums.nested.get(lock).copied().unwrap_or_default();
+    InnerWaits {
+        outer: sums.total.holds,
+        turns: nested.turns,
+        waited_ms: nested.waited_ms,
+    }
 }
 
 /// Returns the mean time of a write in both periods, if it has at least doubled.

@@ -12,7 +12,7 @@ use zooscope_protocol::fact::cause::{InnerLock, Part};
 
 use super::items::{Details, Flow, Items, MIN_ATTEMPTS, mean_ms};
 use crate::explanation::account::{
-    Factor, Growth, InnerWaits, Term, added_inner_wait_ms, client_label, keep_large, percent,
+    Factor, Growth, InnerWaits, Term, client_label, keep_large, percent, slower_inner_lock,
     standouts,
 };
 use crate::explanation::series::Periods;
@@ -47,7 +47,8 @@ pub(super) fn longer_attempts(
 
     let mut terms = Vec::new();
     let mut is_lock_main = false;
-    if let Some((lock, added_ms)) = slower_lock(details) {
+    let waits = |lock: &ZnodePath| details.each_ref().map(|it| inner_waits(it, lock));
+    if let Some((lock, added_ms)) = slower_inner_lock(details[1].inner_locks.keys(), waits) {
         let size = (after_ms / (after_ms - added_ms).max(before_ms)).ln();
         is_lock_main = size >= rest.log / 2.0;
         rest.log -= size;
@@ -116,22 +117,13 @@ fn is_uneven(flows: [Flow; 2], details: &[Details; 2], growth: f64) -> bool {
     has_longer_tail || (after / before).ln() < MIN_ENDED_SHARE * growth
 }
 
-/// Finds the lock that adds the most waiting to an average attempt, and returns that time.
-fn slower_lock(details: &[Details; 2]) -> Option<(&ZnodePath, f64)> {
-    let added = details[1].inner_locks.keys().map(|lock| {
-        let waits = details.each_ref().map(|details| {
-            let own = details.inner_locks.get(lock).copied().unwrap_or_default();
-            InnerWaits {
-                outer: details.attempts.count(),
-                turns: own.turns,
-                waited_ms: own.waited_ms,
-            }
-        });
-        (lock, added_inner_wait_ms(waits))
-    });
-    added
-        .filter(|(_, ms)| *ms > 0.0)
-        .max_by(|a, b| a.1.total_cmp(&b.1))
+fn inner_waits(details: &Details, lock: &ZnodePath) -> InnerWaits {
+    let own = details.inner_locks.get(lock).copied().unwrap_or_default();
+    InnerWaits {
+        outer: details.attempts.count(),
+        turns: own.turns,
+        waited_ms: own.waited_ms,
+    }
 }
 
 /// Finds the consumers or the values of a field that stand out most clearly in `after`, which has
