@@ -61,6 +61,28 @@ async fn rewind_of_many_busy_queues_is_right_or_says_its_age() {
     }
 }
 
+#[tokio::test]
+async fn samples_store_no_masked_name() {
+    let findings = async |masks| {
+        let mut run = Simulation::new(masks);
+        run.create(&item(0), 0, "");
+        run.create(&claim(0), 7, "worker-a");
+        for _ in 0..60 {
+            run.publish(60_000);
+            run.settle();
+        }
+
+        let revision = run.recorder.revision_at(run.now(), &run.revision);
+        let queue = views::queue(&revision.await.unwrap(), &path("/q")).unwrap();
+        assert!(!queue.findings.is_empty(), "{queue:?}");
+        format!("{:?}", queue.findings)
+    };
+
+    assert!(findings(Vec::new()).await.contains("worker-a"));
+    let masked = findings(vec![PathPattern::parse("/q/taken/*").unwrap()]).await;
+    assert!(!masked.contains("worker-a"), "{masked}");
+}
+
 fn sample(queue: &str, depth: u32, oldest_ms: i64, out_rate: Option<f64>) -> Queue {
     Queue {
         path: path(queue),
