@@ -197,6 +197,27 @@ async fn wrong_source_is_an_error() {
 }
 
 #[tokio::test]
+async fn operator_cannot_remove_what_an_administrator_has_set() {
+    let token = token_config("operator").replace("'viewer'", "'operator'");
+    let fixture = Fixture::start_with_rules(&token).await;
+    create_items(&fixture.client().await, "/jobs", "item", 3).await;
+
+    let bob = fixture.console.sign_in("bob").await;
+    let setting = json!({"path": "/jobs", "kind": "queue", "fields": ["type"]});
+    assert_eq!(bob.post("/recipes", &setting).await.status, 200);
+
+    let url = fixture.console.url("");
+    let operator = &[("ZOOSCOPE_URL", &*url), ("ZOOSCOPE_TOKEN", "operator")];
+    expect("settings set /jobs --depth 500", operator, 0, "500").await;
+    for key in ["kind", "fields"] {
+        let removal = format!("settings set /jobs --depth 7 --{key}=");
+        let refusal = format!("only an administrator can change `{key}`");
+        expect(&removal, operator, 1, &refusal).await;
+    }
+    expect("settings list /jobs", operator, 0, "500").await;
+}
+
+#[tokio::test]
 async fn actions_obey_roles_confirmations_and_approvals() {
     let tokens =
         token_config("viewer") + &token_config("operator").replace("'viewer'", "'operator'");

@@ -2,12 +2,14 @@
 
 use clap::{Args, ValueEnum};
 use serde_json::json;
+use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::api::command::{RemoveRecipe, ReplaceRecipe, SaveRecipe};
 use zooscope_protocol::api::request::{PathSettingRequest, SettingsRequest};
 use zooscope_protocol::api::settings::{Clause, ListedSetting, PathSetting};
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::fact::limit::Limit;
 use zooscope_protocol::tree::recipe::DeclaredKind;
-use zooscope_protocol::{Declaration, ZnodePath};
+use zooscope_protocol::{Declaration, Refusal, ZnodePath};
 
 use super::client::{Client, ConnectionFlags, hide_direct_flags};
 use super::table::table;
@@ -132,18 +134,13 @@ pub(super) async fn run(flags: &SettingsFlags) -> Result<(), Failure> {
     // so they are listed too.
     let mut overriding = Vec::new();
     if let Some(path) = &flags.path {
-        let PathSetting {
-            saved,
-            version,
-            configured,
-            ..
-        } = client
+        let current = client
             .read(&PathSettingRequest { path: path.clone() })
             .await?;
-        overriding = configured;
+        overriding.clone_from(&current.configured);
 
         if flags.action != Action::List {
-            change(&client, flags, path, saved, version).await?;
+            change(&client, flags, path, current).await?;
         }
     }
 
@@ -170,23 +167,25 @@ pub(super) async fn run(flags: &SettingsFlags) -> Result<(), Failure> {
     print(output).map(drop)
 }
 
-/// Creates, replaces or removes the setting of a path. `saved` is its current setting, if it has
-/// one. The API calls a setting a recipe.
+/// Creates, replaces or removes the setting of a path. The API calls a setting a recipe.
 async fn change(
     client: &Client,
     flags: &SettingsFlags,
     path: &ZnodePath,
-    saved: Option<Declaration>,
-    version: String,
+    current: PathSetting,
 ) -> Result<(), Failure> {
-    let name = saved.as_ref().map(|saved| saved.name.clone());
-    let setting = flags.fields.apply(saved.unwrap_or_else(|| Declaration {
+    let name = current.saved.as_ref().map(|saved| saved.name.clone());
+    let earlier = current.saved.unwrap_or_else(|| Declaration {
         cluster: Some(client.cluster.clone()),
         ..Declaration::new(String::new(), path.to_string())
-    }))?;
+    });
+    let setting = flags.fields.apply(earlier.clone())?;
+    if !current.may_declare {
+        check_no_removal(&earlier, &setting)?;
+    }
 
     let is_removed = flags.action == Action::Remove || setting.is_empty();
-    let if_version = Some(version);
+    let if_version = Some(current.version);
     match (name, is_removed) {
         (Some(name), true) => {
             client
@@ -205,6 +204,27 @@ async fn change(
             return Err(Failure::runtime(one_line(&message)));
         }
     };
+    Ok(())
+}
+
+/// Refuses to remove a value that only an administrator can change. The console would take it as
+/// left out of the request, and keep it.
+fn check_no_removal(earlier: &Declaration, wanted: &Declaration) -> Result<(), Failure> {
+    let has = |it: &Declaration| {
+        [
+            ("kind", it.kind.is_some()),
+            ("members", it.members.is_some()),
+            ("fields", !it.fields.is_empty()),
+        ]
+    };
+
+    for ((key, had), (_, keeps)) in has(earlier).into_iter().zip(has(wanted)) {
+        if had && !keeps {
+            let key = Verbatim::new(key);
+            let refusal = Refusal::from(RequestRefusal::FieldNeedsAdministrator { key });
+            return Err(Failure::runtime(format!("{refusal} (forbidden)")));
+        }
+    }
     Ok(())
 }
 
