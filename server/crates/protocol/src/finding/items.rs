@@ -426,10 +426,13 @@ impl FindingType for PoisonLoop {
             None => self.several_items().map(|count| format!("{count}. ")),
         };
 
+        let began = (self.changed_at).map(|at| format!("Items began to come back at {at:#}. "));
+
         format!(
-            "{}{} {verdict} a poison item: it has been retried at least {min_retries} times since \
+            "{}{}{} {verdict} a poison item: it has been retried at least {min_retries} times since \
              {since:#}.{reason} {advice}",
             extent.unwrap_or_default(),
+            began.unwrap_or_default(),
             self.item.name()
         )
     }

@@ -137,8 +137,8 @@ impl FindingType for QueueGrows {
     const FIX: &str = "\
         Follow the advice for the cause that the problem names. Run `zooscope backlog PATH` to see \
         all causes. If none is known, add consumers, find out why they are slow, or slow down the \
-        producers. The problem resolves once half of the growth has been worked off, or the depth \
-        has stayed level for most of that period.";
+        producers. The problem resolves once the backlog falls steadily, half of the growth has \
+        been worked off, or the depth has stayed level for most of that period.";
 
     fn sentence(&self) -> String {
         let growth = format!(

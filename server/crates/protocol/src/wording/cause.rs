@@ -63,9 +63,10 @@ pub(super) fn durations(before_ms: u64, after_ms: u64) -> String {
 
 /// Formats two rates, such as `72 items a minute instead of 24`.
 pub(super) fn rates(before_per_hour: u64, after_per_hour: u64, things: &str) -> String {
-    let (divisor, unit) = match before_per_hour.min(after_per_hour) {
-        ..120 => (1, "an hour"),
-        _ => (60, "a minute"),
+    let is_rare = |per_hour| (1..120).contains(&per_hour);
+    let (divisor, unit) = match is_rare(before_per_hour) || is_rare(after_per_hour) {
+        true => (1, "an hour"),
+        false => (60, "a minute"),
     };
     let [before, after] =
         [before_per_hour, after_per_hour].map(|count| (count + divisor / 2) / divisor);
