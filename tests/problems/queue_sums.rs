@@ -118,6 +118,7 @@ async fn figures_are_equal_live_after_a_restart_and_from_files() {
         &["One item was still waiting", "worker-a"],
     )
     .await;
+    expect_backlog(console, &["/jobs-dead-letter"], 0, &["has dead letters"]).await;
     expect_backlog(console, &["/none"], 0, &["recorded no queue at /none"]).await;
     expect_backlog(console, &["jobs"], 2, &["did you mean /jobs"]).await;
 

@@ -1,6 +1,5 @@
 //! The text of `zooscope backlog`. An attempt is the time for which a consumer has claimed an item.
 
-use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::backlog::{
     BacklogChange, BacklogExplanation, BacklogProfile, QueueLoad, QueueNeeds, RankedQueue,
     UNSEEN_CONSUMERS,
@@ -9,6 +8,7 @@ use zooscope_protocol::history::queue::{
     ConsumerFigures, InnerLockFigures, PriorityFigures, QueueDetailFigures, QueueFigures,
 };
 use zooscope_protocol::text::duration::{format_duration, format_short_duration};
+use zooscope_protocol::{QueueKind, Timestamp};
 
 use super::figures::{self, Change, average, gaps_remark, per_minute, percentiles, rate};
 use super::table::{cell, table};
@@ -87,6 +87,13 @@ fn queue_report(
     limit: usize,
 ) -> Vec<String> {
     let figures = &queue.figures;
+    if queue.kind == Some(QueueKind::DeadLetter) {
+        let path = &queue.path;
+        return vec![paragraph(&format!(
+            "{path} has dead letters, which wait for no consumer. `zooscope items` lists them."
+        ))];
+    }
+
     let mut parts = vec![paragraph(&format!("{period}, {}", summary(queue)))];
 
     if let Some(explanation) = &queue.explanation {
@@ -164,9 +171,13 @@ fn comparison(change: &BacklogChange) -> String {
 
 fn describe_needs(needs: &QueueNeeds, waiting: Option<u32>) -> String {
     let mut sentences = Vec::new();
-    if let Some(wait) = needs.new_item_wait_ms.map(format_short_duration) {
-        sentences.push(format!("A new item will wait about {wait}."));
-    }
+    sentences.extend(needs.new_item_wait_ms.map(|millis| match millis {
+        0 => "No item is ahead of a new one.".to_owned(),
+        _ => format!(
+            "A new item will wait about {}.",
+            format_short_duration(millis)
+        ),
+    }));
 
     if waiting != Some(0) {
         sentences.push(match needs.empty_in_ms.map(format_duration) {
@@ -316,6 +327,7 @@ mod tests {
             path: Some(path.clone()),
             queues: vec![RankedQueue {
                 path,
+                kind: Some(QueueKind::Locking),
                 behind_ms: Some(42_000),
                 waiting: Some(90),
                 has_claims: true,

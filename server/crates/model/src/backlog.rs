@@ -3,10 +3,10 @@
 
 use std::cmp::Reverse;
 
-use zooscope_protocol::ZnodePath;
 use zooscope_protocol::history::backlog::{BacklogProfile, RankedQueue};
+use zooscope_protocol::{QueueKind, ZnodePath};
 
-use crate::explanation::{Past, assess_queue};
+use crate::explanation::{Past, QueueAssessment, assess_queue};
 use crate::saturating_u32;
 use crate::sums::{ClientName, QueueSums, SumsRange, figures_with_waiting};
 use crate::views::WaitingItems;
@@ -54,29 +54,38 @@ impl Listing {
     }
 }
 
-/// Explains the listed queues. `waiting` has the items that still wait, if the listing has only one
-/// queue. `is_delayed` says whether the items of a queue have due times, which
-/// the sums do not show.
+/// Explains the listed queues. `range` has the sums that the reader may see. `past` must be
+/// unredacted, because the cause would be wrong without a hidden lock or a masked consumer, so the
+/// profile must be redacted afterwards.
+///
+/// `waiting` has the items that still wait, if the listing has only one queue. `kind_of` gives the
+/// present kind of a queue, which the sums do not show.
 pub fn profile(
+    range: &SumsRange,
     past: &Past<'_>,
     listing: &Listing,
     waiting: &WaitingItems,
-    is_delayed: impl Fn(&ZnodePath) -> bool,
+    kind_of: impl Fn(&ZnodePath) -> Option<QueueKind>,
 ) -> BacklogProfile {
-    let range = past.shown;
     let is_one_queue = listing.others.is_none();
 
     let mut queues = Vec::new();
     for path in (listing.paths.iter()).filter(|path| range.queues.contains_key(*path)) {
         let sums = total(range, path);
-        let assessment = assess_queue(past, path, (range.grid.from, range.grid.end()));
+        let kind = kind_of(path);
+        // The waiting is unknown to a reader from whom the claims are hidden.
+        let assessment = match waiting_ms(&sums) {
+            Some(_) => assess_queue(past, path, (range.grid.from, range.grid.end())),
+            None => QueueAssessment::default(),
+        };
         let mut figures = figures_with_waiting(range, path, waiting);
         figures.details.take_if(|_| !is_one_queue);
 
         queues.push(RankedQueue {
             path: path.clone(),
+            kind,
             behind_ms: behind_ms(&sums),
-            waiting: waiting_at_end(range, path, is_delayed(path)),
+            waiting: waiting_at_end(range, path, kind == Some(QueueKind::Delay)),
             has_claims: sums.attempts.is_some(),
             figures,
             explanation: assessment.explanation,
@@ -196,10 +205,11 @@ mod tests {
 
     fn profile_of(range: &SumsRange, listing: &Listing) -> BacklogProfile {
         profile(
+            range,
             &Past::only(range),
             listing,
             &WaitingItems::default(),
-            |it| it.as_str() == "/delayed",
+            |it| (it.as_str() == "/delayed").then_some(QueueKind::Delay),
         )
     }
 
@@ -235,6 +245,26 @@ mod tests {
         assert_eq!((dead.behind_ms, dead.waiting), (Some(0), Some(0)));
         assert!(dead.figures.details.is_some());
         assert!(named("/nowhere").is_empty());
+    }
+
+    #[test]
+    fn hidden_claims_explain_nothing() {
+        let queue = path("/claimed");
+        let mut all = range();
+        let sums = &mut all.queues.get_mut(&queue).unwrap()[0].sums;
+        sums.max_consumers = Some(2);
+        let attempts = sums.attempts.get_or_insert_default();
+        (attempts.count, attempts.busy_ms) = (59, MINUTE_MS);
+
+        let mut hidden = all.clone();
+        hidden.queues.get_mut(&queue).unwrap()[0].sums.hide_claims();
+
+        let (past, listing) = (Past::only(&all), Listing::only(queue));
+        let needs = |range| {
+            profile(range, &past, &listing, &WaitingItems::default(), |_| None).queues[0].needs
+        };
+        assert!(needs(&all).is_some());
+        assert_eq!(needs(&hidden), None);
     }
 
     #[test]

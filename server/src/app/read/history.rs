@@ -14,6 +14,7 @@ use zooscope_model::sums::{
     SumsRange, figures_with_waiting, queue_figures, queue_history, widen_waits,
 };
 use zooscope_model::views::{WaitingItems, WaitingItemsQuery};
+use zooscope_protocol::access::redact::Unrestricted;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::request::{
     BacklogProfileRequest, ContentionProfileRequest, ContentionRequest, FamilyStatisticsRequest,
@@ -34,7 +35,7 @@ use zooscope_protocol::history::{
 use zooscope_protocol::stream::view::{
     IsLockQuery, ItemStart, MemberQuery, ProblemFilter, QueueQuery,
 };
-use zooscope_protocol::{Queue, QueueKind, Refusal, Timestamp, ZnodePath};
+use zooscope_protocol::{Queue, Refusal, Timestamp, ZnodePath};
 
 use super::{Read, Source, check_limit, in_background, internal_error};
 use crate::access::visibility::{Visibility, VisibleRevision, VisibleRevisions};
@@ -394,6 +395,8 @@ impl Read for BacklogProfileRequest {
             .path
             .as_ref()
             .map(|path| waiting_items(&source, path, times));
+        let cluster = source.unredacted.clone();
+        let is_restricted = !source.visible.visibility.is_unrestricted();
 
         let answer = with_sums(&source, move |read| {
             let listing = match self.path {
@@ -402,14 +405,20 @@ impl Read for BacklogProfileRequest {
             };
             let scope = Scope::QueuesSinceRecorded(&listing.paths);
             let sums = read(times, scope)?;
-            let earlier = |times| read(times, scope).ok();
 
-            let past = Past::new(&sums, &earlier);
+            let read_all = |times| {
+                cluster
+                    .summary()
+                    .read_sums(times, scope, &Unrestricted)
+                    .ok()
+            };
+            let all = is_restricted.then(|| read_all(times)).flatten();
             Ok(backlog::profile(
-                &past,
+                &sums,
+                &Past::new(all.as_ref().unwrap_or(&sums), &read_all),
                 &listing,
                 &waiting.unwrap_or_default(),
-                |path| present_queue(&revision, path).is_some_and(|it| it.kind == QueueKind::Delay),
+                |path| Some(present_queue(&revision, path)?.kind),
             ))
         });
         answer.await

@@ -187,6 +187,18 @@ impl<C: Ord + Clone> LockSums<C> {
         self.total == TurnSums::default() && self.busy_ms == 0
     }
 
+    /// Moves the turns at hidden inner locks to the root, which stands for a lock without a name.
+    /// Without these turns, the holders would be blamed for their waits there.
+    pub fn hide_inner_locks(&mut self, is_hidden: impl Fn(&ZnodePath) -> bool) {
+        let hidden = Vec::from_iter(self.nested.extract_if(.., |lock, _| is_hidden(lock)));
+        for (_, turns) in hidden {
+            self.nested
+                .entry(ZnodePath::root())
+                .or_default()
+                .add(&turns);
+        }
+    }
+
     /// Removes the waiting, for a lock whose clients only seemed to wait. The outcome of the turns
     /// that seemed to give up becomes unknown.
     pub fn clear_waiting(&mut self) {

@@ -173,7 +173,8 @@ impl SumsRange {
 
         let total = &sums.total;
         let waiting_ms = (is_recorded && !sums.has_unseen_waiters).then_some(total.waited_ms);
-        let mut nested = Vec::from_iter(sums.nested.iter().map(|(lock, sums)| NestedTurns {
+        let named = sums.nested.iter().filter(|(lock, _)| !lock.is_root());
+        let mut nested = Vec::from_iter(named.map(|(lock, sums)| NestedTurns {
             lock: lock.clone(),
             holds: sums.holds,
             turns: sums.turns,

@@ -73,6 +73,13 @@ impl Redact for ClientLabel {
     }
 }
 
+impl InnerLock {
+    /// The root stands for a lock that the reader may not see.
+    pub fn at(path: &ZnodePath) -> Self {
+        Self(Some(path.clone()).filter(|path| !path.is_root()))
+    }
+}
+
 impl Redact for InnerLock {
     fn redact(&mut self, reader: &dyn Reader) {
         self.0.take_if(|path| !reader.can_see_locks(path));

@@ -7,7 +7,7 @@ use crate::fact::Statement;
 use crate::fact::backlog_cause::{BacklogCause, BacklogCauseCode};
 use crate::history::RecordingGap;
 use crate::history::queue::QueueFigures;
-use crate::{Timestamp, ZnodePath};
+use crate::{QueueKind, Timestamp, ZnodePath};
 
 /// The note for a queue whose recipe has no claims.
 pub const UNSEEN_CONSUMERS: &str =
@@ -130,6 +130,8 @@ pub struct BacklogProfile {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RankedQueue {
     pub path: ZnodePath,
+    /// `None` if the queue no longer exists, or is the backlog of an application.
+    pub kind: Option<QueueKind>,
     /// The mean wait of an item in the range, including the items that still wait. By Little's law,
     /// it is the sum of all waiting divided by the finished items. It is never more than the age of
     /// the oldest item. `None` if the waits are unknown, as in the backlog of an application.

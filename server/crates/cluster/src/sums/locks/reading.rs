@@ -73,8 +73,7 @@ pub(in crate::sums) fn read(
         if !place.shows_clients {
             sums.keep_largest(0);
         }
-        sums.nested
-            .retain(|lock, _| query.reader.can_see_locks(lock));
+        sums.hide_inner_locks(|lock| !query.reader.can_see_locks(lock));
         clients.load(database, sums.clients.keys(), query.reader)?;
 
         let sums = sums.map_clients(|id| clients.get(*id, place.shows_names));

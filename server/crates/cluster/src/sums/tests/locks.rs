@@ -186,6 +186,29 @@ fn hidden_locks_are_left_out_before_totals() {
 }
 
 #[test]
+fn holders_are_not_blamed_for_their_waits_at_a_hidden_lock() {
+    let store = Store::new();
+    let mut outer = waits("/a", &[(1, 900), (9, 10)]);
+    let total = &mut outer.1.total;
+    (total.acquired, total.holds, total.held_ms) = (100, 100, 1_000);
+    let inner = outer.1.nested.entry(path("/inner")).or_default();
+    (inner.holds, inner.turns, inner.waited_ms) = (100, 100, 800);
+    store.save(0, vec![outer]);
+
+    let headline = |reader: &dyn Reader| {
+        let range = store.range(SECOND_MS, Scope::LocksSinceRecorded, reader);
+        let explanation = profile(&range, Some(&path("/a")), 10).explanation;
+        explanation.unwrap().headline
+    };
+
+    assert_eq!(headline(&Unrestricted), "Its holders wait for /inner");
+    assert_eq!(
+        headline(&Rules("/inner", "/x")),
+        "Its holders wait for another lock"
+    );
+}
+
+#[test]
 fn stored_names_and_inner_locks_follow_the_present_rules() {
     let store = Store::new();
     let mut outer = waits("/a", &[(1, 20), (9, 10)]);

@@ -80,7 +80,7 @@ pub(super) fn longer_holds(
             size: (total_rate * added_ms / 1_000.0).min(whole),
             significance: unexcused.significance.max(unexcused.rest.significance()),
             cause: Some(WaitCause::NestedLock {
-                lock: InnerLock(Some(lock.clone())),
+                lock: InnerLock::at(lock),
                 percent,
                 part,
             }),

@@ -110,7 +110,7 @@ fn nested_lock(sums: &LockSums<ClientName>) -> Option<WaitCause> {
     let (lock, nested) = regular.max_by_key(|(_, nested)| nested.waited_ms)?;
     let percent = percent(nested.waited_ms, total.held_ms);
     (percent >= 25 && total.holds >= MIN_TURNS).then(|| WaitCause::NestedLock {
-        lock: InnerLock(Some(lock.clone())),
+        lock: InnerLock::at(lock),
         percent,
         part: Part::default(),
     })

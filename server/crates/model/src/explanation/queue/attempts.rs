@@ -55,7 +55,7 @@ pub(super) fn longer_attempts(
 
         let percent = percent(details[1].inner_locks[lock].waited_ms, flows[1].busy_ms);
         let cause = BacklogCause::LockWaits {
-            lock: InnerLock(Some(lock.clone())),
+            lock: InnerLock::at(lock),
             percent,
             part,
         };
