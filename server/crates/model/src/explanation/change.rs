@@ -38,12 +38,21 @@ pub(super) trait History {
 
     /// Returns the clients, consumers or values that a cause names.
     fn blamed(cause: &Self::Cause) -> Vec<&str>;
+    /// Whether a cause makes all earlier ones irrelevant.
+    fn stops_all_work(_: &Self::Cause) -> bool {
+        false
+    }
     /// Finds a period in which the waiting was clearly higher than before.
     fn clear_rise(&self, window: &Range<usize>) -> Option<Periods>;
     /// Whether work has piled up during these columns, without a recovery in between.
     fn keeps_rising(&self, columns: &Range<usize>) -> bool;
     /// Whether a higher load matters in this period, although the waiting has not clearly risen.
     fn is_strained(&self, periods: &Periods) -> bool;
+    /// Returns the number of standard errors that the waiting in this period adds to the evidence
+    /// for a higher load, although it has not clearly risen.
+    fn support(&self, _: &Periods) -> f64 {
+        0.0
+    }
     /// Whether the waiting is so bad that its cause is worth a search in the last day.
     fn is_in_trouble(&self, columns: &Range<usize>) -> bool;
 }
@@ -137,16 +146,18 @@ fn latest_change<H: History>(
         let Periods { before, after } = latest.periods.clone();
         let later = match after.end < end {
             true => change_in(history, series, &(after.end..end)),
-            // A change that lasts is replaced only if it had done no harm before the later one.
+            // A change that lasts is replaced only if it had done no harm before the later one, or
+            // if no work is done any more.
             false => change_of_load(history, series, &after, None).filter(|later| {
-                let is_new =
-                    |term: &NamedTerm<_>| latest.terms.iter().all(|it| it.factor != term.factor);
-                later.terms.first().is_some_and(is_new)
-                    && later.periods.after.end == end
-                    && history
-                        .clear_rise(&(before.start..later.periods.after.start))
-                        .is_none()
-                    && history.clear_rise(&after).is_some()
+                let replaces = |main: &NamedTerm<_>| {
+                    H::stops_all_work(&main.cause)
+                        || latest.terms.iter().all(|it| it.factor != main.factor)
+                            && history
+                                .clear_rise(&(before.start..later.periods.after.start))
+                                .is_none()
+                            && history.clear_rise(&after).is_some()
+                };
+                later.periods.after.end == end && later.terms.first().is_some_and(replaces)
             }),
         };
         match later {
@@ -232,7 +243,7 @@ fn change_of_load<H: History>(
         let evidence = match load.member {
             // The series of one member has few values, so it only adds to the evidence of the term.
             Some(_) => significance.clamp(term.significance, term.significance + 1.0) - penalty,
-            None => significance.max(term.significance - penalty),
+            None => significance.max(term.significance - penalty) + history.support(periods),
         };
         (fits || evidence >= MIN_SEARCH_SIGNIFICANCE).then_some(change)
     };

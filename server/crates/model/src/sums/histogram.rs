@@ -110,6 +110,12 @@ impl Histogram {
         buckets.map(|(bucket, count)| (self.middle_ms(*bucket), *count))
     }
 
+    /// Returns each duration above zero, the longest first.
+    pub(crate) fn longest_first(&self) -> impl Iterator<Item = u64> {
+        let buckets = self.buckets.iter().rev();
+        buckets.flat_map(|(bucket, count)| (0..*count).map(|_| self.middle_ms(*bucket)))
+    }
+
     pub(crate) fn max_ms(&self) -> u64 {
         self.max_ms
     }

@@ -44,6 +44,7 @@ impl History for Items<'_> {
         let mut series = vec![total(Factor::Volume, self.arrival_series())];
         series.extend(self.group_arrivals());
         if !self.has_claims {
+            series.push(total(Factor::Consumers, self.departure_series()));
             return series;
         }
 
@@ -80,6 +81,10 @@ impl History for Items<'_> {
                 .map(String::as_str)
                 .collect(),
         }
+    }
+
+    fn stops_all_work(cause: &BacklogCause) -> bool {
+        matches!(cause, BacklogCause::FewerConsumers { after: 0, .. })
     }
 
     fn terms(&self, periods: &Periods) -> Vec<Term<BacklogCause>> {
@@ -134,7 +139,18 @@ impl History for Items<'_> {
         let waits_more = after.waiting() >= (1.2 * before.waiting()).max(1.0);
         before.arrived >= MIN_ARRIVALS
             && self.recording.millis(&periods.after) >= MIN_PERIOD_MS
-            && (waits_more || is_busy && after.waiting() >= 0.25)
+            && (waits_more
+                || is_busy && after.waiting() >= 0.25
+                || self.keeps_rising(&periods.after))
+    }
+
+    /// A backlog that is higher than any before it counts as one standard error.
+    fn support(&self, periods: &Periods) -> f64 {
+        const MIN_RISE: f64 = 16.0;
+
+        let usual = self.waiting(&periods.before);
+        let [earlier, rise] = periods.map(|columns| self.peak(columns).1 - usual);
+        f64::from(rise >= MIN_RISE.max(1.5 * earlier))
     }
 
     /// A queue is in trouble if its backlog at the end is the work of half a minute, or that of ten

@@ -13,6 +13,9 @@ use crate::sums::{AttemptSums, ClientName, ItemSums, QueueDetails, QueueSums, Su
 /// The number of attempts that a period needs for a statement about them.
 pub(super) const MIN_ATTEMPTS: u64 = 10;
 
+/// The number of failures in one column that may come from crashes.
+const MAX_CRASHES: usize = 200;
+
 pub(super) type Sums = QueueSums<ClientName>;
 pub(super) type Details = QueueDetails<ClientName>;
 
@@ -96,6 +99,39 @@ impl<'a> Items<'a> {
         flow
     }
 
+    /// Returns the flow of some ascending columns without the attempts of crashed consumers.
+    ///
+    /// Their claims stay until their sessions expire, which looks like long attempts that fail. So
+    /// for each attempt that no longer runs at the end, one of the longest failures is left out.
+    pub(super) fn work(&self, columns: impl Iterator<Item = usize> + Clone) -> Flow {
+        let mut flow = self.flow_of(columns.clone());
+        let (mut most, mut last, mut failures) = (0_f64, 0.0, Vec::new());
+        for sums in columns.filter_map(|column| self.columns[column]) {
+            last = sums.attempts.unwrap_or_default().busy_ms as f64 / sums.recorded_ms as f64;
+            most = most.max(last);
+
+            let returned = sums.items.unwrap_or_default().returned as usize;
+            if let Some(details) = sums.details.as_ref().filter(|_| returned > 0) {
+                failures.extend(
+                    details
+                        .attempts
+                        .longest_first()
+                        .take(returned)
+                        .take(MAX_CRASHES),
+                );
+            }
+        }
+
+        failures.sort_unstable_by(|a, b| b.cmp(a));
+        for millis in failures.into_iter().take((most - last).round() as usize) {
+            flow.returned -= 1;
+            flow.attempts = flow.attempts.saturating_sub(1);
+            flow.busy_ms = flow.busy_ms.saturating_sub(millis);
+            flow.ended_ms = flow.ended_ms.saturating_sub(millis);
+        }
+        flow
+    }
+
     /// Adds up all sums of some columns, with their details.
     pub(super) fn details(&self, columns: &Range<usize>) -> Details {
         let mut total = Sums::default();
@@ -140,12 +176,27 @@ impl<'a> Items<'a> {
             .is_some_and(|backlog| backlog <= usual + 1.0)
     }
 
+    pub(super) fn is_worked_on(&self, column: usize) -> bool {
+        self.flow_of([column]).busy_ms > 0
+    }
+
     /// Whether items waited for so long in a column that no consumer can have been idle.
     pub(super) fn is_saturated(&self, column: usize) -> bool {
         const MIN_WAIT_MS: u64 = 2_000;
 
         let flow = self.flow_of([column]);
         flow.waiting() >= 2.0 && flow.waiting_ms >= MIN_WAIT_MS * flow.finished
+    }
+
+    /// Whether all consumers that a column counts were still there. One that has left may be
+    /// counted for another minute, so this is known only after that time.
+    pub(super) fn has_true_count(&self, column: usize) -> bool {
+        const LINGER_MS: u64 = 60_000;
+
+        let count = |column: usize| self.columns[column].and_then(|sums| sums.max_consumers);
+        (column + 1..self.end)
+            .find(|it| self.recording.millis(&(column + 1..*it)) >= LINGER_MS)
+            .is_some_and(|it| count(it) >= count(column))
     }
 
     /// Returns the median of the number of consumers.
@@ -221,6 +272,11 @@ impl<'a> Items<'a> {
         self.flow_series(Scale::Count, |flow| (flow.arrived, flow.seconds))
     }
 
+    /// Returns how rarely items leave.
+    pub(super) fn departure_series(&self) -> Series {
+        self.flow_series(Scale::Scarcity, |flow| (flow.finished, flow.seconds))
+    }
+
     pub(super) fn return_series(&self) -> Series {
         self.flow_series(Scale::Count, |flow| (flow.returned, flow.attempts as f64))
     }
@@ -234,7 +290,7 @@ impl<'a> Items<'a> {
     }
 
     pub(super) fn load(&self, columns: &Range<usize>) -> QueueLoad {
-        let flow = self.flow(columns);
+        let flow = self.work(columns.clone());
         let rounded = |value: f64| (value * 100.0).round() / 100.0;
         let per_minute = |count: u64| rounded(count as f64 * 60.0 / flow.seconds.max(0.001));
 

@@ -53,7 +53,7 @@ pub(super) fn needs(
     } else {
         &all
     };
-    let work = items.flow_of(worked.iter().copied());
+    let work = items.work(worked.iter().copied());
     if work.finished < MIN_ATTEMPTS || work.busy_ms == 0 || flow.seconds == 0.0 {
         return None;
     }
@@ -88,7 +88,7 @@ pub(super) fn needs(
     })
 }
 
-/// Returns the latest columns in which the load was as it is at `end`, the newest first.
+/// Returns the latest columns in which the load was as it is at `end`.
 fn steady_columns(items: &Items<'_>, end: usize, changed: Option<Range<usize>>) -> Vec<usize> {
     const ENOUGH_MS: u64 = 15 * 60_000;
     const ENOUGH_ITEMS: u64 = 200;
@@ -102,12 +102,14 @@ fn steady_columns(items: &Items<'_>, end: usize, changed: Option<Range<usize>>) 
 
     let (mut millis, mut finished) = (0, 0);
     let columns = (items.first_used().min(end)..end).rev().filter(is_steady);
-    Vec::from_iter(columns.take_while(|column| {
+    let mut columns = Vec::from_iter(columns.take_while(|column| {
         let is_needed = millis < ENOUGH_MS || finished < ENOUGH_ITEMS;
         millis += items.recording.0[*column];
         finished += items.flow_of([*column]).finished;
         is_needed
-    }))
+    }));
+    columns.reverse();
+    columns
 }
 
 /// Returns the number of attempts that one consumer runs at a time if it has enough items. It is
@@ -116,7 +118,8 @@ fn steady_columns(items: &Items<'_>, end: usize, changed: Option<Range<usize>>) 
 fn parallel_attempts(items: &Items<'_>, columns: &[usize]) -> f64 {
     const MIN_SATURATED_S: f64 = 30.0;
 
-    let saturated = items.flow_of(columns.iter().copied().filter(|it| items.is_saturated(*it)));
+    let is_telling = |it: &usize| items.is_saturated(*it) && items.has_true_count(*it);
+    let saturated = items.flow_of(columns.iter().copied().filter(is_telling));
     if saturated.seconds >= MIN_SATURATED_S && saturated.busy_ms.min(saturated.consumer_ms) > 0 {
         return saturated.busy_ms as f64 / saturated.consumer_ms as f64;
     }

@@ -49,7 +49,7 @@ pub(super) fn backlog_causes(items: &Items<'_>, columns: &Range<usize>) -> Vec<B
 pub(super) fn all_causes(items: &Items<'_>, columns: &Range<usize>) -> Vec<BacklogCause> {
     const MIN_EXCESS: f64 = 0.15;
 
-    let (flow, details) = (items.flow(columns), items.details(columns));
+    let (flow, details) = (items.work(columns.clone()), items.details(columns));
     let mut causes = Vec::from_iter(lock_waits(flow, &details));
 
     let group = slow_group(items, columns, &Details::default(), &details);
@@ -92,7 +92,7 @@ fn lock_waits(flow: Flow, details: &Details) -> Option<BacklogCause> {
 
     let percent = percent(sums.waited_ms, flow.busy_ms);
     (percent >= MIN_PERCENT && sums.turns >= MIN_ATTEMPTS).then(|| BacklogCause::LockWaits {
-        lock: InnerLock(Some(lock.clone())),
+        lock: InnerLock::at(lock),
         percent,
         part: Part::default(),
     })

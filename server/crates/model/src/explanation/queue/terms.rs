@@ -7,10 +7,10 @@ use super::attempts::longer_attempts;
 use super::items::{Details, Flow, Items, MIN_ATTEMPTS, per_hour};
 use super::priorities::priority_significance;
 use crate::explanation::account::{Factor, Growth, Term, keep_large, percent, standouts};
-use crate::explanation::series::{MIN_PERIOD_MS, Periods, Scale};
+use crate::explanation::series::{MIN_PERIOD_MS, Periods};
 
 pub(super) fn terms(items: &Items<'_>, periods: &Periods) -> Vec<Term<BacklogCause>> {
-    let flows = periods.map(|columns| items.flow(columns));
+    let flows = periods.map(|columns| items.work(columns.clone()));
     let details = periods.map(|columns| items.details(columns));
     let mut terms = vec![more_arrivals(items, periods, flows, &details)];
 
@@ -21,7 +21,9 @@ pub(super) fn terms(items: &Items<'_>, periods: &Periods) -> Vec<Term<BacklogCau
 
     if items.has_claims {
         terms.extend(fewer_consumers(items, periods, flows[1]));
-        if flows[1].busy_ms > 0 {
+        // The durations of lost attempts are rounded, so they may leave a little busy time behind.
+        let has_worked = flows[1].attempts > 0 || items.is_worked_on(periods.after.end - 1);
+        if has_worked && flows[1].busy_ms > 0 {
             terms.push(repeated_work(items, periods, flows, &details[1]));
             terms.extend(longer_attempts(items, periods, flows, &details));
         }
@@ -132,7 +134,7 @@ fn fewer_departures(
         false => (before.finished, before.seconds),
     };
 
-    let departures = items.flow_series(Scale::Count, |flow| (flow.finished, flow.seconds));
+    let departures = items.departure_series();
     let inflation = departures.inflation(&periods.before, &periods.after);
     let fall = Growth::of_rate(
         [after.finished, earlier],

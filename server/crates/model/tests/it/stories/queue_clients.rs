@@ -31,6 +31,7 @@ const URGENT: u32 = 10;
 const BULK: u32 = 200;
 const URGENT_SHARE: f64 = 0.7;
 const LISTING_PER_ITEM: f64 = 0.000_3;
+const SESSION_TIMEOUT: f64 = 30.0;
 const ROUND_TRIP: Time = Time::Between(0.003, 0.01);
 
 pub(super) struct QueueStory {
@@ -43,6 +44,8 @@ pub(super) struct QueueStory {
     pub(super) per_second: f64,
     pub(super) timing: Timing,
     pub(super) fault: Fault,
+    /// The time at which the producer and all consumers stop.
+    pub(super) shutdown: f64,
     pub(super) truth: Truth<BacklogCauseCode>,
 }
 
@@ -55,6 +58,8 @@ pub(super) enum Fault {
     Burst,
     /// Three consumers leave.
     LostConsumers,
+    /// This many consumers die, and their claims stay until their sessions expire.
+    Crash(i64),
     /// This consumer takes eight times as long.
     SlowConsumer(&'static str),
     /// All consumers take 2.2 times as long.
@@ -141,12 +146,14 @@ impl Story for QueueStory {
         let began = timestamp(service.world.change.start);
         let mut outcome = self.truth.judge(&answer, began);
 
-        if let Some(needs) = assessment.needs {
+        if let Some(needs) = assessment.needs.filter(|_| self.shutdown == FOREVER) {
             let ratio = needs.consumers_needed / service.consumers_needed();
             outcome.is_need_near = Some((0.8..=1.2).contains(&ratio));
 
             if !self.has_claims || self.fault == Fault::Lock || self.fault.is_listing() {
                 (outcome.mistake).get_or_insert_with(|| "needs are given".to_owned());
+            } else if !(0.5..=1.5).contains(&ratio) {
+                (outcome.mistake).get_or_insert_with(|| "needs are far off".to_owned());
             }
         }
         outcome
@@ -207,7 +214,11 @@ impl Service<'_> {
     /// Returns the number of consumers that would keep the depth level if they were always busy.
     fn consumers_needed(&self) -> f64 {
         let measured = self.measured.borrow();
-        measured.added / (self.story.timing.end - measured.since) * measured.work / measured.done
+        let work = match measured.done {
+            0.0 => BUSY * self.story.consumers as f64 / self.story.per_second,
+            done => measured.work / done,
+        };
+        measured.added / (self.story.timing.end - measured.since) * work
     }
 
     /// Waits a second after each change, so that a burst does not count as a rate.
@@ -227,7 +238,7 @@ impl Service<'_> {
     }
 
     async fn produce(&self) {
-        loop {
+        while self.world.now() < self.story.shutdown {
             self.wait_for_arrival(1.0).await;
             self.add(None, None);
         }
@@ -304,11 +315,19 @@ impl Service<'_> {
         }
     }
 
+    fn has_left(&self, session: i64) -> bool {
+        match self.active_fault() {
+            Fault::LostConsumers => session <= 3,
+            Fault::Crash(count) => session <= count,
+            _ => self.world.now() >= self.story.shutdown,
+        }
+    }
+
     async fn consume(&self, session: i64) {
         let world = &self.world;
         let name = format!("worker-{session}");
 
-        while self.active_fault() != Fault::LostConsumers || session > 3 {
+        while !self.has_left(session) {
             self.list_if(Fault::ListingBeforeClaim).await;
 
             let next = self.waiting.borrow_mut().pop_first();
@@ -333,7 +352,7 @@ impl Service<'_> {
         }
 
         item.attempts += 1;
-        let fails = self.active_fault() == Fault::Retries(item.tenant) && item.attempts <= 7;
+        let mut fails = self.active_fault() == Fault::Retries(item.tenant) && item.attempts <= 7;
         let factor = match self.active_fault() {
             Fault::SlowConsumer(consumer) if consumer == name => 8.0,
             Fault::SlowType(kind) if kind == item.kind => 6.0,
@@ -348,10 +367,17 @@ impl Service<'_> {
             (world.with_lock(LOCK, (name, session), FOREVER, world.sleep(0.5))).await;
         }
         self.list_if(Fault::ListingInAttempt).await;
-        (world.sleep(world.draw(Time::Tail(median, WORK_SIGMA)))).await;
-
-        self.measured.borrow_mut().work += world.now() - began;
-        self.measured.borrow_mut().done += f64::from(!fails);
+        let work = world.draw(Time::Tail(median, WORK_SIGMA));
+        let until_crash = world.change.start - world.now();
+        if matches!(self.story.fault, Fault::Crash(count) if session <= count && work > until_crash)
+        {
+            world.sleep(until_crash + SESSION_TIMEOUT).await;
+            fails = true;
+        } else {
+            world.sleep(work).await;
+            self.measured.borrow_mut().work += world.now() - began;
+            self.measured.borrow_mut().done += f64::from(!fails);
+        }
         let Some(claim) = claim else { return };
 
         world.zk.borrow_mut().delete(&claim);

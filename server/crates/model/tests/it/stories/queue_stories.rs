@@ -3,12 +3,12 @@
 
 use zooscope_protocol::fact::backlog_cause::BacklogCauseCode::{
     self, Burst, FewerConsumers, FewerDepartures, Listing, LockWaits, LongerAttempts, MoreArrivals,
-    RepeatedWork, SlowConsumers, SlowItems, Starvation,
+    MoreWaiting, RepeatedWork, SlowConsumers, SlowItems, Starvation,
 };
 
 use super::queue_clients::{Fault, LOCK, QueueStory};
 use super::truth::{Change, Truth};
-use super::world::Timing;
+use super::world::{FOREVER, Timing};
 
 const TENANT: &str = "hooli";
 const TYPE: &str = "delete";
@@ -83,17 +83,60 @@ fn with_claims() -> Vec<QueueStory> {
                 Truth::new(LongerAttempts, &[]).with(Change::Began),
             )
         },
+        crash(
+            "two consumers crash",
+            2,
+            240.0,
+            Truth::new(FewerConsumers, &[]),
+        ),
+        crash(
+            "all consumers crash",
+            5,
+            240.0,
+            Truth::new(FewerConsumers, &[]),
+        ),
+        // The console still counts the consumers for a minute after their sessions have expired.
+        crash(
+            "all consumers have just crashed",
+            5,
+            80.0,
+            Truth::new(MoreWaiting, &[]),
+        ),
+        QueueStory {
+            timing: Timing {
+                lasts: 480.0,
+                ..Timing::new(300.0..330.0, 1_200.0)
+            },
+            shutdown: 960.0,
+            ..story(
+                "shutdown after an ended change",
+                Fault::AllSlow,
+                Truth::new(FewerConsumers, &[]).with(Change::Optional),
+            )
+        },
         twin(),
     ]
 }
 
-fn without_claims() -> [QueueStory; 5] {
+fn without_claims() -> [QueueStory; 6] {
     let departures = || Truth::new(FewerDepartures, &[]);
     let stories = [
         flood(),
         burst(),
         story("lost consumers", Fault::LostConsumers, departures()),
         story("all slow", Fault::AllSlow, departures()),
+        QueueStory {
+            per_second: 1.0,
+            timing: Timing {
+                lasts: 270.0,
+                ..Timing::new(300.0..330.0, 780.0)
+            },
+            ..story(
+                "all slow for a while",
+                Fault::AllSlow,
+                departures().with(Change::Ended),
+            )
+        },
         twin(),
     ];
 
@@ -111,6 +154,15 @@ fn flood() -> QueueStory {
 fn burst() -> QueueStory {
     let truth = Truth::new(Burst, &[]).with(Change::Began);
     story("burst", Fault::Burst, truth)
+}
+
+/// The story ends `since` seconds after the crash.
+fn crash(name: &'static str, count: i64, since: f64, truth: Truth<BacklogCauseCode>) -> QueueStory {
+    QueueStory {
+        per_second: 1.0,
+        timing: Timing::new(300.0..305.0, 305.0 + since),
+        ..story(name, Fault::Crash(count), truth.alone())
+    }
 }
 
 fn twin() -> QueueStory {
@@ -141,6 +193,7 @@ fn story(name: &'static str, fault: Fault, truth: Truth<BacklogCauseCode>) -> Qu
         per_second: 0.4,
         timing: Timing::new(300.0..360.0, 900.0),
         fault,
+        shutdown: FOREVER,
         truth,
     }
 }

@@ -22,6 +22,8 @@ pub(super) struct Truth<C> {
     /// healthy.
     pub(super) culprits: &'static [&'static str],
     pub(super) change: Change,
+    /// Whether any cause after the main one is wrong.
+    pub(super) is_alone: bool,
 }
 
 /// What an explanation must say about the change.
@@ -70,6 +72,7 @@ impl<C: Copy + PartialEq + Display> Truth<C> {
             companions: Vec::new(),
             culprits,
             change: Change::Lasts,
+            is_alone: false,
         }
     }
 
@@ -80,11 +83,17 @@ impl<C: Copy + PartialEq + Display> Truth<C> {
             companions: Vec::new(),
             culprits: &[],
             change: Change::Absent,
+            is_alone: false,
         }
     }
 
     pub(super) fn or(mut self, cause: C) -> Self {
         self.causes.push(Some(cause));
+        self
+    }
+
+    pub(super) fn alone(mut self) -> Self {
+        self.is_alone = true;
         self
     }
 
@@ -126,6 +135,7 @@ impl<C: Copy + PartialEq + Display> Truth<C> {
             _ if !self.causes.contains(&main.map(|cause| cause.code)) => "",
             _ if named != self.culprits => ", other culprits",
             _ if names_healthy => ", and a healthy client",
+            _ if self.is_alone && answer.causes.len() > 1 => ", and another cause",
             (Change::Absent, Some(_)) => ", with a change",
             (Change::Lasts | Change::Ended | Change::Began, None) => ", without a change",
             (Change::Lasts, Some(true)) => ", ended",
