@@ -274,7 +274,7 @@ async fn write_canaries(connect: String) {
         let lanes = (0..16).map(|lane| {
             let client = client.clone();
             async move {
-                for number in 0_u64.. {
+                for number in 0..u64::MAX {
                     let znode = format!("/secretive/canary{:06}", (number * 16 + lane) % 40);
                     client.set_data(&znode, b"canary", None).await.ok();
                 }

@@ -55,7 +55,7 @@ async fn release_repeatedly(
             continue;
         };
         if remaining
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, decrement)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, decrement)
             .is_err()
         {
             break;

@@ -125,12 +125,8 @@ pub fn binary() -> PathBuf {
     }
 
     let test = std::env::current_exe().expect("the path of the test");
-    let binary = test
-        .parent()
-        .and_then(|deps| deps.parent())
-        .map(|profile| profile.join("zooscope"));
-
-    binary.filter(|binary| binary.is_file()).unwrap_or_else(|| {
+    let mut candidates = test.ancestors().map(|folder| folder.join("zooscope"));
+    candidates.find(|it| it.is_file()).unwrap_or_else(|| {
         panic!("the console is not built: `cargo build --bin zooscope` first, or run `make test`")
     })
 }

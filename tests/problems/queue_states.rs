@@ -79,7 +79,7 @@ async fn work(kazoo: &Peer) {
     let start = Instant::now();
     let mut last_batch = start;
 
-    for round in 0_u32.. {
+    for round in 0..u32::MAX {
         let is_healthy = start.elapsed() < HEALTHY_PERIOD;
         for path in ["/stuck", "/stopped", "/behind", "/batches", "/level"] {
             kazoo.put(path, &format!("job {round}")).await;

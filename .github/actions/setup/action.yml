@@ -14,7 +14,7 @@ runs:
       shell: bash
       env:
         # server/packaging/Containerfile has the same version. The variable overrides rust-toolchain.toml.
-        RUSTUP_TOOLCHAIN: 1.95.0
+        RUSTUP_TOOLCHAIN: 1.100.1
       run: |
         rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt --no-self-update
         echo "RUSTUP_TOOLCHAIN=$RUSTUP_TOOLCHAIN" >>"$GITHUB_ENV"
@@ -25,13 +25,13 @@ runs:
       shell: bash
       run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
 
-    # On Linux, `.ci/install` takes these two from Debian.
-    - if: runner.os != 'Linux'
-      uses: actions/setup-java@b6effb05e454b25005698d916606bdc6ffcbf961 # v5.7.0
-      with: { distribution: temurin, java-version: "17" }
-    - if: runner.os != 'Linux'
-      uses: actions/setup-python@ece7cb06caefa5fff74198d8649806c4678c61a1 # v6.3.0
-      with: { python-version: "3.13" }
+    # `.ci/install` would take older versions of these from Debian.
+    - uses: actions/setup-java@b6effb05e454b25005698d916606bdc6ffcbf961 # v5.7.0
+      with: { distribution: temurin, java-version: "25" }
+    - uses: actions/setup-python@ece7cb06caefa5fff74198d8649806c4678c61a1 # v6.3.0
+      with: { python-version-file: .python-version }
+    - uses: actions/setup-node@2028fbc5c25fe9cf00d9f06a71cc4710d4507903 # v6.0.0
+      with: { node-version-file: frontend/editor/package.json }
 
     - if: inputs.conda == 'true'
       uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0

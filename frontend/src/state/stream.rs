@@ -568,7 +568,7 @@ impl StreamInner {
     fn send(&self, frame: &ClientFrame) {
         if let Some(socket) = &*self.socket.borrow()
             && socket.ready_state() == WebSocket::OPEN
-            && let Ok(bytes) = postcard::to_stdvec(frame)
+            && let Ok(bytes) = postcard::to_vec(frame)
         {
             // If sending fails, the socket closes and is replaced.
             let _ = socket.send_with_u8_array(&bytes);

@@ -80,20 +80,14 @@ fn compile_classes(javac: &Path, folders: &[&str], libraries: &OsString) -> io::
         fs::read(source)?.hash(&mut hasher);
     }
 
-    let test = std::env::current_exe()?;
-    // The test's executable is in `target/PROFILE/deps`, so this is `target/PROFILE`.
-    let profile = test
-        .parent()
-        .and_then(Path::parent)
-        .ok_or(io::ErrorKind::NotFound)?;
-    let classes = profile.join(format!("java-peer-{:016x}", hasher.finish()));
+    let cache = installed("java-classes");
+    fs::create_dir_all(&cache)?;
+    let classes = cache.join(format!("{:016x}", hasher.finish()));
     if classes.is_dir() {
         return Ok(classes);
     }
 
-    let temporary = tempfile::Builder::new()
-        .prefix("java-peer-")
-        .tempdir_in(profile)?;
+    let temporary = tempfile::tempdir_in(cache)?;
     fs::write(temporary.path().join(HOSTS_FILE), hosts)?;
 
     let output = Command::new(javac)

@@ -395,7 +395,7 @@ mod tests {
 
     #[test]
     fn finding_survives_postcard() {
-        let bytes = postcard::to_stdvec(&[finding(), finding()]).unwrap();
+        let bytes = postcard::to_vec(&[finding(), finding()]).unwrap();
         let decoded: [Finding; 2] = postcard::from_bytes(&bytes).unwrap();
         assert_eq!(decoded, [finding(), finding()]);
     }

@@ -1,6 +1,7 @@
 //! A table of rows on the disk, ordered by position. Only the start of each block is kept in
 //! memory.
 
+use std::convert::Infallible;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
@@ -50,9 +51,11 @@ struct RowBuffer<'a>(&'a mut Vec<u8>);
 
 impl Flavor for RowBuffer<'_> {
     type Output = ();
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
 
     #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
         const MAX_NUMBER_BYTES: usize = 10;
 
         if bytes.len() <= MAX_NUMBER_BYTES {
@@ -63,12 +66,12 @@ impl Flavor for RowBuffer<'_> {
     }
 
     #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
         self.0.push(byte);
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<()> {
+    fn finalize(self) -> Result<(), Infallible> {
         Ok(())
     }
 }

@@ -1,5 +1,7 @@
 //! The readers, on files of real servers and on damaged copies of them.
 
+#![expect(clippy::single_range_in_vec_init, reason = "gaps are lists of ranges")]
+
 #[path = "support/fixture.rs"]
 mod fixture;
 

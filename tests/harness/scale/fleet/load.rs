@@ -103,7 +103,7 @@ impl Clients {
         let mut ticks = tokio::time::interval(Duration::from_secs(1) / STEPS_PER_SECOND as u32);
         let mut jobs = JoinSet::new();
 
-        for step in 0.. {
+        for step in 0..usize::MAX {
             ticks.tick().await;
             while jobs.try_join_next().is_some() {}
 

@@ -270,7 +270,7 @@ pub(super) fn decode(block: &[u8]) -> Option<Vec<Row>> {
 fn compress(columns: &[Vec<u8>]) -> io::Result<Vec<u8>> {
     let mut stream = ZlibEncoder::new(Vec::new(), Compression::default());
     for column in columns {
-        stream.write_all(&postcard::to_stdvec(&column.len()).map_err(io::Error::other)?)?;
+        stream.write_all(&postcard::to_vec(&column.len()).map_err(io::Error::other)?)?;
         stream.write_all(column)?;
 
         // A flush begins a new Huffman code.
@@ -296,7 +296,7 @@ fn encode_numbers(numbers: &[i64]) -> io::Result<Vec<u8>> {
     // `take_numbers` repeats that value until the column has its full length.
     let stored = numbers.get(..last_other.map_or(1, |index| index + 2));
 
-    postcard::to_stdvec(&(numbers.len(), stored.unwrap_or_default())).map_err(io::Error::other)
+    postcard::to_vec(&(numbers.len(), stored.unwrap_or_default())).map_err(io::Error::other)
 }
 
 fn take_numbers(bytes: &mut &[u8]) -> Option<Vec<i64>> {

@@ -78,7 +78,7 @@ fn item_row(step: &ItemStep, item: &Departure, removals: &Removals, masks: &[Pat
         removed_by,
     };
     // Serialising these types cannot fail.
-    let data = postcard::to_stdvec(&(summary, claims)).unwrap_or_default();
+    let data = postcard::to_vec(&(summary, claims)).unwrap_or_default();
 
     Row {
         path: item.path.clone(),

@@ -25,7 +25,7 @@ use crate::sums::queues::entry::{decode_entry, encode_entry};
 fn assert_stored_as<T: Serialize + DeserializeOwned>(fields: &Value, parts: &[&[u8]]) {
     let bytes = parts.concat();
     let value: T = serde_json::from_str(&fields.to_string()).unwrap();
-    assert_eq!(postcard::to_stdvec(&value).unwrap(), bytes);
+    assert_eq!(postcard::to_vec(&value).unwrap(), bytes);
 
     let read: T = postcard::from_bytes(&bytes).unwrap();
     assert_eq!(serde_json::to_value(read).unwrap(), *fields);
@@ -118,7 +118,7 @@ fn groups_follow_the_sums_of_their_queue() {
         details: Some(Box::default()),
         ..QueueSums::default()
     };
-    let start = postcard::to_stdvec(&sums).unwrap();
+    let start = postcard::to_vec(&sums).unwrap();
     assert_eq!(encode_entry(&sums), start);
     assert_eq!(decode_entry(&start).unwrap(), sums);
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// Serializes sums or a client key, which cannot fail.
 pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(value).unwrap_or_default()
+    postcard::to_vec(value).unwrap_or_default()
 }
 
 /// Deserializes a column of a row.

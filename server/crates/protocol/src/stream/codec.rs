@@ -1,5 +1,8 @@
 //! The encoding of frames: postcard for the frontend, JSON for other programs and `websocat`.
 
+use std::convert::Infallible;
+
+use postcard::{DeserializerError, SerializerError, UnexpectedEnd};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -37,7 +40,7 @@ pub enum DecodeError {
     #[error("this connection speaks {0}")]
     Kind(&'static str),
     #[error("not a frame of zooscope.v1")]
-    Postcard(#[source] postcard::Error),
+    Postcard(#[source] DeserializerError<UnexpectedEnd, Infallible>),
     #[error("not a frame of zooscope.v1.json")]
     Json(#[source] serde_json::Error),
 }
@@ -45,7 +48,7 @@ pub enum DecodeError {
 #[derive(Debug, thiserror::Error)]
 pub enum EncodeError {
     #[error("a frame could not be written as zooscope.v1")]
-    Postcard(#[from] postcard::Error),
+    Postcard(#[from] SerializerError<Infallible, Infallible>),
     #[error("a frame could not be written as zooscope.v1.json")]
     Json(#[from] serde_json::Error),
 }
@@ -66,7 +69,7 @@ impl Envelope {
     fn postcard(head: &impl Serialize) -> Self {
         // The head consists only of numbers, so encoding it cannot fail.
         Self {
-            head: postcard::to_stdvec(head).unwrap_or_default(),
+            head: postcard::to_vec(head).unwrap_or_default(),
             tail: b"",
         }
     }
@@ -100,7 +103,7 @@ impl Codec {
     /// contains.
     pub fn encode<F: Serialize>(self, frame: &F) -> Result<Message, EncodeError> {
         Ok(match self {
-            Self::Postcard => Message::Binary(postcard::to_stdvec(frame)?),
+            Self::Postcard => Message::Binary(postcard::to_vec(frame)?),
             Self::Json => Message::Text(serde_json::to_string(frame)?),
         })
     }
@@ -139,15 +142,7 @@ impl Codec {
     pub fn decode<F: DeserializeOwned>(self, message: &Message) -> Result<F, DecodeError> {
         match (self, message) {
             (Self::Postcard, Message::Binary(bytes)) => {
-                let (frame, rest) =
-                    postcard::take_from_bytes(bytes).map_err(DecodeError::Postcard)?;
-                if rest.is_empty() {
-                    Ok(frame)
-                } else {
-                    Err(DecodeError::Postcard(
-                        postcard::Error::DeserializeBadEncoding,
-                    ))
-                }
+                postcard::from_bytes_exact(bytes).map_err(DecodeError::Postcard)
             }
             (Self::Json, Message::Text(text)) => {
                 serde_json::from_str(text).map_err(DecodeError::Json)

@@ -128,7 +128,7 @@ fn assert_survives_encoding<F: Fact>(statement: &Statement<F>) {
     assert_eq!(from_json.fact(), statement.fact());
     assert_fact_keeps_its_bytes(&json, statement.fact().unwrap());
 
-    let bytes = postcard::to_stdvec(statement).unwrap();
+    let bytes = postcard::to_vec(statement).unwrap();
     let from_postcard: Statement<F> = postcard::from_bytes(&bytes).unwrap();
     assert_eq!(&from_postcard, statement);
 }

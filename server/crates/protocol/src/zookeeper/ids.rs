@@ -232,7 +232,7 @@ mod tests {
                 SessionId(number)
             );
 
-            let bytes = postcard::to_stdvec(&Timestamp(number)).unwrap();
+            let bytes = postcard::to_vec(&Timestamp(number)).unwrap();
             assert_eq!(
                 postcard::from_bytes::<Timestamp>(&bytes).unwrap(),
                 Timestamp(number)

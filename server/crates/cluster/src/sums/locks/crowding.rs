@@ -33,7 +33,7 @@ pub(super) fn row_bytes(sums_bytes: usize) -> usize {
 }
 
 fn bytes(sums: &StoredSums) -> usize {
-    row_bytes(postcard::experimental::serialized_size(sums).unwrap_or_default())
+    row_bytes(postcard::serialized_size(sums).unwrap_or_default())
 }
 
 /// Reduces the detail of a column until it fits into `max_bytes`.

@@ -371,7 +371,7 @@ fn sums_of_an_earlier_version_survive_and_lack_the_rest() {
     let store = Store::new();
     let mut held = Histogram::default();
     held.add(250);
-    let held = postcard::to_stdvec(&held).unwrap();
+    let held = postcard::to_vec(&held).unwrap();
     let held = Vec::from_iter(held.iter().map(|byte| format!("{byte:02x}"))).concat();
 
     let old = format!(
@@ -415,7 +415,7 @@ fn upgrade_adds_the_acquisitions_of_single_znode_locks() {
     let store = Store::new();
     let mut held = Histogram::default();
     (0..3).for_each(|_| held.add(250));
-    let held = postcard::to_stdvec(&held).unwrap();
+    let held = postcard::to_vec(&held).unwrap();
 
     let old = format!(
         "INSERT INTO place VALUES (1, '/order-1');

@@ -230,8 +230,9 @@ impl<'a> Items<'a> {
         const MAX_DELAY_MS: u64 = 90_000;
 
         let mut last_work = BTreeMap::new();
-        for column in periods.before.start..periods.after.end {
-            let consumers = self.columns[column].into_iter().flat_map(Sums::consumers);
+        let columns = self.columns[..periods.after.end].iter().enumerate();
+        for (column, sums) in columns.skip(periods.before.start) {
+            let consumers = sums.iter().copied().flat_map(Sums::consumers);
             last_work.extend(consumers.map(|name| (name, column + 1)));
         }
 

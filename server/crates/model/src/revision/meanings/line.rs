@@ -191,7 +191,7 @@ impl<'a> Line<'a> {
         let state = match ahead {
             Some(0) => Some(MemberState::Holding),
             Some(_) => Some(MemberState::Waiting),
-            None => Some(member.state).filter(|_| !may_have_waited && !may_not_wait),
+            None => (!may_have_waited && !may_not_wait).then_some(member.state),
         };
 
         Some(Step::Arrived {
@@ -223,7 +223,7 @@ impl<'a> Line<'a> {
         // made it the holder. Otherwise its state is reported as unknown.
         let is_first = first == index && (self.is_ordered || first == last);
         let is_waiter = matches!(member.state, MemberState::Waiting | MemberState::Pending);
-        let state = Some(member.state).filter(|_| !may_have_lease && (!is_waiter || is_first));
+        let state = (!may_have_lease && (!is_waiter || is_first)).then_some(member.state);
 
         let since = match state {
             Some(MemberState::Holding) => {

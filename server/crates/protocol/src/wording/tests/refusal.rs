@@ -24,10 +24,10 @@ where
         assert_eq!(from_json.reason(), refusal.reason());
 
         // The frontend decodes these bytes without a field for the fact.
-        let bytes = postcard::to_stdvec(&refusal).unwrap();
+        let bytes = postcard::to_vec(&refusal).unwrap();
         assert_eq!(
             bytes,
-            postcard::to_stdvec(&(refusal.code, refusal.to_string())).unwrap()
+            postcard::to_vec(&(refusal.code, refusal.to_string())).unwrap()
         );
         assert_eq!(postcard::from_bytes::<Refusal>(&bytes).unwrap(), refusal);
     }
