@@ -36,6 +36,8 @@ END
 
 # The shared libraries of a debug build. A release has none.
 libraries=$(ldd zooscope/bin/zooscope | grep -o '/[^ ]*' || true)
+# Without its cache, the loader would not find a library outside the usual folders.
+libraries+=${libraries:+ /etc/ld.so.cache}
 
 # within SECONDS COMMAND…: repeats a command until it succeeds. A debug build beside other tests gets more time.
 within() {
