@@ -343,6 +343,7 @@ fn page_view(page: &Page) -> AnyView {
         Page::Applications | Page::Application(_) => pages::applications::Applications().into_any(),
         Page::Waits => pages::locks::waits::Waits().into_any(),
         Page::Sessions | Page::Session(_) => pages::locks::sessions::Sessions().into_any(),
+        Page::Client(name) => untrack(|| pages::locks::client::client_page(name.clone())),
         Page::Problems | Page::Problem(_) | Page::Incident(_) => {
             pages::problems::Problems().into_any()
         }
@@ -465,7 +466,8 @@ fn update_document_title(router: Router) {
             | Page::Family(path)
             | Page::Queue(path)
             | Page::Tree(Some(path))
-            | Page::Session(path) => path,
+            | Page::Session(path)
+            | Page::Client(path) => path,
             page => page.name(),
         };
         document().set_title(&format!("{page} · {} · Zooscope", route.cluster));

@@ -23,6 +23,8 @@ pub const MOMENT: &str = "at";
 pub const EVENT_FILTER: &str = "events";
 /// The query parameter with the length of the time axis.
 pub const SPAN: &str = "span";
+/// The query parameter with the time that the user has selected in a chart.
+pub const SELECTED: &str = "selected";
 /// The query parameter with the part of the time axis that the charts of a page are zoomed to.
 pub const ZOOM: &str = "zoom";
 /// The query parameter with the time span of a lock's lanes. It is separate from [`SPAN`], because
@@ -49,6 +51,8 @@ pub enum Page {
     Sessions,
     /// The page of a session, with its ID, such as `0x10000a1b2c30001`.
     Session(String),
+    /// The page of a client across all its sessions, with its stable name, or else its host.
+    Client(String),
     Problems,
     /// The page of a problem, with the key of its cause.
     Problem(String),
@@ -189,7 +193,7 @@ impl Page {
             Self::Overview => Place::Overview,
             Self::Problems | Self::Problem(_) | Self::Incident(_) => Place::Problems,
             Self::Locks | Self::Lock(_) | Self::Family(_) => Place::Locks,
-            Self::Waits | Self::Sessions | Self::Session(_) => Place::Locks,
+            Self::Waits | Self::Sessions | Self::Session(_) | Self::Client(_) => Place::Locks,
             Self::Queues | Self::Queue(_) => Place::Queues,
             Self::Tree(_) | Self::Search | Self::Compare => Place::Tree,
             Self::Applications | Self::Application(_) => Place::Applications,
@@ -234,6 +238,7 @@ impl Page {
             Self::Waits => "waits",
             Self::Sessions => "sessions",
             Self::Session(_) => "session",
+            Self::Client(_) => "client",
             Self::Problems => "problems",
             Self::Problem(_) => "problem",
             Self::Incident(_) => "incident",
@@ -255,6 +260,7 @@ impl Page {
         match self {
             Self::Lock(path) | Self::Queue(path) | Self::Tree(Some(path)) => Some(("path", path)),
             Self::Family(pattern) => Some(("pattern", pattern)),
+            Self::Client(name) => Some(("name", name)),
             Self::Session(id) | Self::Incident(id) | Self::Audit(Some(id)) => Some(("id", id)),
             Self::Problem(key) | Self::Application(key) => Some(("key", key)),
             _ => None,
@@ -306,6 +312,7 @@ impl Page {
             | Self::Waits
             | Self::Sessions
             | Self::Session(_)
+            | Self::Client(_)
             | Self::Ensemble
             | Self::Problems
             | Self::Problem(_)
@@ -382,6 +389,7 @@ impl Route {
             "family" => Page::Family(take("pattern")?),
             "queue" => Page::Queue(take("path")?),
             "session" => Page::Session(take("id")?),
+            "client" => Page::Client(take("name")?),
             "problem" => Page::Problem(take("key")?),
             "incident" => Page::Incident(take("id")?),
             "application" => Page::Application(take("key")?),
@@ -451,12 +459,13 @@ impl Route {
         }
     }
 
-    /// Returns the route to another page of the same cluster, at the same moment.
+    /// Returns the route to another page of the same cluster, with the same moment, time axis and
+    /// selected time.
     pub fn link(&self, page: Page) -> Self {
         let kept = self
             .query
             .iter()
-            .filter(|(key, _)| key == MOMENT || key == SPAN);
+            .filter(|(key, _)| [MOMENT, SPAN, SELECTED].contains(&key.as_str()));
 
         Self {
             cluster: self.cluster.clone(),
@@ -612,6 +621,7 @@ mod tests {
             Page::Application("Kafka/prod/events".to_owned()),
             Page::Sessions,
             Page::Session("0x10000a1b2c30001".to_owned()),
+            Page::Client("worker 7@10.0.0.1:80".to_owned()),
             Page::Problems,
             Page::Problem("deadlock:/a,/b c".to_owned()),
             Page::Incident("17".to_owned()),
@@ -757,6 +767,15 @@ mod tests {
         assert_eq!((tree.moment(), tree.rewound_to()), (None, Some(moment)));
         assert_eq!(tree.moment_with_past_tree(), Some(moment));
         assert_eq!(locks.with(MOMENT, "yesterday").moment(), None);
+    }
+
+    #[test]
+    fn links_keep_the_selected_time() {
+        let locks = Route::new("eu", Page::Locks).with(SELECTED, "1000-2000");
+        assert_eq!(
+            locks.link(Page::Client("worker-7".to_owned())).href(),
+            "/c/eu/client?name=worker-7&selected=1000-2000"
+        );
     }
 
     #[test]

@@ -1,11 +1,32 @@
-//! Links to the page of a session, named after its client.
+//! Links to the pages of clients and of their sessions.
+
+use std::collections::BTreeSet;
 
 use leptos::prelude::*;
 use zooscope_protocol::SessionId;
 
 use crate::components::name_text;
-use crate::format::{identity_name, short_session};
+use crate::format::{escape_invisible, identity_name, short_session, split_at_names};
 use crate::router::{Page, Router};
+
+/// Links to a client by the name under which it is recorded: its stable name, or else its host.
+pub(crate) fn client_link(name: &str) -> AnyView {
+    let href = expect_context::<Router>().live_href(Page::Client(name.to_owned()));
+    let label = escape_invisible(name);
+    let title = label.clone();
+    view! { <a class="link client-link" href=href title=title>{label}</a> }.into_any()
+}
+
+/// Renders plain text with a [`client_link`] for each of the `names` in it. Invisible characters
+/// are escaped.
+pub(crate) fn linked_names(text: &str, names: &BTreeSet<String>) -> AnyView {
+    let parts = split_at_names(text, names).into_iter().enumerate();
+    let parts = parts.map(|(index, part)| match index % 2 {
+        0 => escape_invisible(part).into_any(),
+        _ => client_link(part),
+    });
+    Vec::from_iter(parts).into_any()
+}
 
 pub(crate) fn session_link(session: SessionId, identity: Option<&str>) -> AnyView {
     linked_session(session, session_name(session, identity).into_any())

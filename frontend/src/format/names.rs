@@ -1,5 +1,7 @@
 //! Short names for paths, clients, recipes and browsers.
 
+use std::collections::BTreeSet;
+
 use zooscope_protocol::cluster::ensemble::EnsembleServer;
 use zooscope_protocol::history::RecordedContender;
 use zooscope_protocol::text::escape::url_decoded;
@@ -123,7 +125,7 @@ pub fn server_labels(servers: &[EnsembleServer]) -> Vec<String> {
 
     let distinct = |label: Label| {
         let labels: Vec<String> = servers.iter().map(label).collect::<Option<_>>()?;
-        let different: std::collections::BTreeSet<&String> = labels.iter().collect();
+        let different: BTreeSet<&String> = labels.iter().collect();
         (different.len() == labels.len()).then(|| labels.clone())
     };
     let addresses = || servers.iter().map(|server| server.name.clone()).collect();
@@ -142,6 +144,39 @@ pub fn split_address(name: &str) -> (&str, Option<&str>) {
         Some((own, address)) if host_of(address) != address => (own, Some(address)),
         _ => (name, None),
     }
+}
+
+/// Splits a sentence into parts that alternate between text and one of the `names`, beginning with
+/// text. A name counts only as a whole word, so `worker-1` is not found in `worker-12`, in
+/// `worker-1.eu` or in a path.
+pub fn split_at_names<'a>(sentence: &'a str, names: &BTreeSet<String>) -> Vec<&'a str> {
+    let ends_word = |rest: &str| {
+        let rest = ["'s", "’s"]
+            .iter()
+            .fold(rest, |rest, ending| rest.trim_start_matches(ending));
+        let rest = rest.trim_start_matches(['.', ',', ':', ';', ')', '`', '”']);
+        rest.chars().next().is_none_or(char::is_whitespace)
+    };
+
+    let mut parts = Vec::new();
+    let mut start = 0;
+    let mut begins_word = true;
+    for (at, character) in sentence.char_indices() {
+        if begins_word && at >= start {
+            // A name sorts after its prefixes, so the search from the end finds the longest one.
+            let name = names.iter().rfind(|name| {
+                !name.is_empty() && sentence[at..].strip_prefix(*name).is_some_and(ends_word)
+            });
+            if let Some(name) = name {
+                parts.extend([&sentence[start..at], &sentence[at..at + name.len()]]);
+                start = at + name.len();
+            }
+        }
+        begins_word = character.is_whitespace() || matches!(character, '(' | '`' | '“');
+    }
+
+    parts.push(&sentence[start..]);
+    parts
 }
 
 pub fn short_session(session: SessionId) -> String {
@@ -290,6 +325,21 @@ pub fn browser_name(agent: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn names_are_found_only_as_whole_words() {
+        let names = ["worker-1", "api", "api 2", ""].map(str::to_owned).into();
+        let split = |sentence| split_at_names(sentence, &names).join("|");
+
+        assert_eq!(split("worker-1 and api 2."), "|worker-1| and |api 2|.");
+        assert_eq!(
+            split("worker-1's holds (api)"),
+            "|worker-1|'s holds (|api|)"
+        );
+        for sentence in ["worker-12", "worker-1.eu", "/l/worker-1", "my-api", "é"] {
+            assert_eq!(split(sentence), sentence);
+        }
+    }
 
     #[test]
     fn only_random_ids_are_shortened() {

@@ -1,5 +1,6 @@
 //! The list of locks: those with a problem, the ranking by waiting, idle locks, and elections.
 
+pub(crate) mod client;
 mod explanation;
 mod family;
 pub(crate) mod lock;
