@@ -181,8 +181,8 @@ async fn assert_routes_leak_nothing(vic: &ApiClient, bob: &ApiClient, kazoo: &Pe
         "/clusters/test/history/changes",
         "/clusters/test/history/family?path=/masked/queue",
         "/clusters/test/history/queue?path=/masked/queue",
-        "/clusters/test/history/backlog",
-        "/clusters/test/history/backlog?path=/masked/queue",
+        "/clusters/test/history/backlog?chart=true",
+        "/clusters/test/history/backlog?path=/masked/queue&chart=true",
         "/clusters/test/history/items?path=/masked/queue",
         "/clusters/test/history/waits?path=/masked/queue",
         "/clusters/test/node?path=/masked/data",
@@ -331,6 +331,9 @@ fn views_of_secrets() -> [View; 19] {
             query: String::new(),
             sort: QueueSort::Path,
             limit: 100,
+        },
+        View::ChosenQueues {
+            paths: vec![path("/masked/queue"), path("/hidden/queue")],
         },
         View::Queue {
             path: path("/masked/queue"),

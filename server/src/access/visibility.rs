@@ -420,6 +420,9 @@ mod tests {
 
         for (path, _) in tree.walk() {
             views.push(View::Lock { path: path.clone() });
+            views.push(View::ChosenQueues {
+                paths: vec![path.clone()],
+            });
             views.push(View::Queue {
                 path: path.clone(),
                 start: 0,

@@ -130,8 +130,7 @@ fn summary(queue: &RankedQueue) -> String {
 }
 
 fn explain(explanation: &BacklogExplanation, from: Timestamp) -> String {
-    let causes = &explanation.causes;
-    let advice = causes.first().and_then(|it| Some(it.fact()?.advice()));
+    let (causes, advice) = (&explanation.causes, &explanation.advice);
     let change = explanation.change.as_ref().map(period);
     figures::explanation(&explanation.headline, causes, advice, change, from)
 }
@@ -331,7 +330,6 @@ mod tests {
                 behind_ms: Some(42_000),
                 waiting: Some(90),
                 has_claims: true,
-                figures: QueueFigures::default(),
                 explanation: BacklogExplanation::new(vec![cause], Some(change)),
                 needs: Some(QueueNeeds {
                     new_item_wait_ms: Some(30_000),
@@ -339,6 +337,7 @@ mod tests {
                     consumers: 3,
                     consumers_needed: 4.2,
                 }),
+                ..RankedQueue::default()
             }],
             ..BacklogProfile::default()
         }

@@ -62,8 +62,7 @@ fn summary(profile: &ContentionProfile) -> String {
 }
 
 fn explain(explanation: &WaitExplanation, from: Timestamp) -> String {
-    let causes = &explanation.causes;
-    let advice = causes.first().and_then(|it| Some(it.fact()?.advice()));
+    let (causes, advice) = (&explanation.causes, &explanation.advice);
     let change = explanation.change.as_ref().map(period);
     figures::explanation(&explanation.headline, causes, advice, change, from)
 }

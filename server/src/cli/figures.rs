@@ -29,7 +29,7 @@ impl Change {
 pub(super) fn explanation(
     headline: &str,
     causes: &[impl Display],
-    advice: Option<&str>,
+    advice: &str,
     change: Option<Change>,
     from: Timestamp,
 ) -> String {
@@ -50,10 +50,10 @@ pub(super) fn explanation(
     } else {
         "What to do"
     };
-    let advice = advice.map(|advice| paragraph(&format!("{label}: {advice}")));
+    let advice = paragraph(&format!("{label}: {advice}"));
 
     let heading = Tone::Heading.paint(heading.trim_end());
-    heading + "\n" + &paragraph(&sentences.join(" ")) + &advice.unwrap_or_default()
+    heading + "\n" + &paragraph(&sentences.join(" ")) + &advice
 }
 
 pub(super) fn gaps_remark(recorded_ms: u64) -> String {
@@ -103,13 +103,7 @@ mod tests {
                 since: Timestamp(since),
                 until: until.map(Timestamp),
             };
-            explanation(
-                "Slow",
-                &["Why."],
-                Some("Act."),
-                Some(change),
-                Timestamp(5_000),
-            )
+            explanation("Slow", &["Why."], "Act.", Some(change), Timestamp(5_000))
         };
 
         let lasting = text(6_000, None);

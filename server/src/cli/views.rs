@@ -188,8 +188,8 @@ pub(super) async fn render(
             let request = BacklogProfileRequest {
                 path,
                 from: Some(history_start(client, flags.since)),
-                to: None,
                 limit: Some(flags.limit),
+                ..BacklogProfileRequest::default()
             };
             format(client.read_json(&request).await?, as_json, |profile| {
                 backlog::report(&profile, flags.limit as usize)

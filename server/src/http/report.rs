@@ -3,14 +3,16 @@
 
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use zooscope_protocol::api::request::{ContentionProfileRequest, ProblemRequest};
+use zooscope_protocol::api::request::{
+    BacklogProfileRequest, ContentionProfileRequest, ProblemRequest,
+};
 use zooscope_protocol::finding::summary::Phrase;
 use zooscope_protocol::history::contention::UNKNOWN_HOLDERS;
 use zooscope_protocol::history::problem::{
     ProblemClient, ProblemDetail, ProblemItem, ProblemRow, ProblemState, ProblemStep,
 };
 use zooscope_protocol::text::escape::escape_invisible;
-use zooscope_protocol::{FindingScope, Timestamp};
+use zooscope_protocol::{FindingScope, Timestamp, ZnodePath};
 
 use super::HttpError;
 use crate::alerts::{incident_link, problem_link};
@@ -38,7 +40,7 @@ pub(super) async fn respond(
         Some(format!("# {}", escape(&problem.title))),
         Some(escape(&describe_problem(problem, now))),
         list(&facts(problem, cluster, now)),
-        contention(context, problem, now).await,
+        explanation(context, problem, now).await,
         list(&steps(&detail)).map(|list| format!("## Timeline\n\n{list}")),
         problem.item.as_ref().map(describe_item),
         Some(format!("<{link}>\n")),
@@ -49,23 +51,35 @@ pub(super) async fn respond(
     Ok((content_type, paragraphs.join("\n\n")).into_response())
 }
 
-/// Returns the report's section on why clients have waited for the problem's lock, starting an hour
-/// before the problem. Returns `None` if there is nothing to say about the cause.
-async fn contention(
+/// Returns the report's section on why the problem's lock was slow or its queue behind, starting an
+/// hour before the problem. Returns `None` if there is nothing to say about the cause.
+async fn explanation(
     context: &ClusterContext,
     problem: &ProblemRow,
     now: Timestamp,
 ) -> Option<String> {
     const CONTEXT_MS: i64 = 3_600_000;
 
-    let FindingScope::Lock(lock) = &problem.finding.about else {
-        return None;
-    };
     let began = problem.began.or(problem.since).unwrap_or(now);
+    let from = Timestamp(began.0.saturating_sub(CONTEXT_MS));
+    let times = (from, problem.until.unwrap_or(now));
+
+    match &problem.finding.about {
+        FindingScope::Lock(lock) => contention(context, lock, times).await,
+        FindingScope::Queue(queue) => backlog(context, queue, times).await,
+        _ => None,
+    }
+}
+
+async fn contention(
+    context: &ClusterContext,
+    lock: &ZnodePath,
+    (from, to): (Timestamp, Timestamp),
+) -> Option<String> {
     let request = ContentionProfileRequest {
         path: Some(lock.clone()),
-        from: Some(Timestamp(began.0.saturating_sub(CONTEXT_MS))),
-        to: Some(problem.until.unwrap_or(now)),
+        from: Some(from),
+        to: Some(to),
         limit: Some(1),
         ..ContentionProfileRequest::default()
     };
@@ -75,14 +89,40 @@ async fn contention(
         let is_unknown = profile.figures.lacks_holders && profile.figures.waiting_ms > Some(0);
         return is_unknown.then(|| format!("## Contention\n\n{UNKNOWN_HOLDERS}"));
     };
-    let since = explanation.change.as_ref().map(|change| change.since);
-    let period = match explanation.change.and_then(|change| change.until) {
-        Some(until) => format!("From {:#} to {until:#}", since?),
-        None => format!("Since {:#}", since.unwrap_or(profile.from)),
+    let period = (explanation.change).map_or((profile.from, None), |it| (it.since, it.until));
+    let causes = describe_causes(period, &explanation.causes);
+    Some(format!("## Contention\n\n{causes}"))
+}
+
+async fn backlog(
+    context: &ClusterContext,
+    queue: &ZnodePath,
+    (from, to): (Timestamp, Timestamp),
+) -> Option<String> {
+    let request = BacklogProfileRequest {
+        path: Some(queue.clone()),
+        from: Some(from),
+        to: Some(to),
+        ..BacklogProfileRequest::default()
     };
-    let causes = explanation.causes.iter().map(|it| escape(&it.to_string()));
-    let causes = Vec::from_iter(causes).join(" ");
-    Some(format!("## Contention\n\n{period}: {causes}"))
+    let mut profile = context.read(request).await.ok()?;
+
+    let explanation = profile.queues.pop()?.explanation?;
+    let period = (explanation.change).map_or((profile.from, None), |it| (it.since, it.until));
+    let causes = describe_causes(period, &explanation.causes);
+    Some(format!("## Backlog\n\n{causes}"))
+}
+
+fn describe_causes(
+    (since, until): (Timestamp, Option<Timestamp>),
+    causes: &[impl ToString],
+) -> String {
+    let period = match until {
+        Some(until) => format!("From {since:#} to {until:#}"),
+        None => format!("Since {since:#}"),
+    };
+    let causes = causes.iter().map(|it| escape(&it.to_string()));
+    format!("{period}: {}", Vec::from_iter(causes).join(" "))
 }
 
 fn list(lines: &[String]) -> Option<String> {

@@ -486,13 +486,16 @@ fn validate(view: &View, at: Option<Timestamp>, capabilities: Capabilities) -> R
         View::FilteredOverview { query } => (1, query.as_str()),
         View::Operations { id } => (1, id.as_deref().unwrap_or_default()),
         View::Queue { limit, .. } => (*limit, ""),
-        View::ChosenLocks { paths } if paths.len() > View::MAX_CHOSEN_LOCKS => {
-            let max = View::MAX_CHOSEN_LOCKS as u32;
+        View::ChosenLocks { paths } | View::ChosenQueues { paths }
+            if paths.len() > View::MAX_CHOSEN =>
+        {
+            let max = View::MAX_CHOSEN as u32;
             return Err(StreamRefusal::InvalidViewLimit { max }.into());
         }
         View::Status
         | View::Overview
         | View::ChosenLocks { .. }
+        | View::ChosenQueues { .. }
         | View::Lock { .. }
         | View::Session { .. }
         | View::Waits

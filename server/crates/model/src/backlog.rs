@@ -1,14 +1,20 @@
 //! Ranks queues by how far they are behind in time, from a [`SumsRange`]. The ranking needs only
 //! the totals, so the columns are read and explained only for the queues that it lists.
 
+mod work;
+
 use std::cmp::Reverse;
 
-use zooscope_protocol::history::backlog::{BacklogProfile, RankedQueue};
-use zooscope_protocol::{QueueKind, ZnodePath};
+use zooscope_protocol::api::request::BacklogProfileRequest;
+use zooscope_protocol::history::backlog::{BacklogExplanation, BacklogProfile, RankedQueue};
+use zooscope_protocol::history::contention::WaitingChart;
+use zooscope_protocol::{QueueKind, Timestamp, ZnodePath};
 
 use crate::explanation::{Past, QueueAssessment, assess_queue};
 use crate::saturating_u32;
-use crate::sums::{ClientName, QueueSums, SumsRange, figures_with_waiting};
+use crate::sums::{
+    Cell, ClientName, Grid, QueueSums, QueueWaiting, SumsRange, figures_with_waiting,
+};
 use crate::views::WaitingItems;
 
 /// The sums trail the present by a few seconds. If those of a queue end earlier than this before
@@ -54,54 +60,177 @@ impl Listing {
     }
 }
 
-/// Explains the listed queues. `range` has the sums that the reader may see. `past` must be
-/// unredacted, because the cause would be wrong without a hidden lock or a masked consumer, so the
-/// profile must be redacted afterwards.
-///
-/// `waiting` has the items that still wait, if the listing has only one queue. `kind_of` gives the
-/// present kind of a queue, which the sums do not show.
-pub fn profile(
+/// Returns the selection of a request, widened to whole bars of the chart of `range`.
+pub fn selected_period(
     range: &SumsRange,
-    past: &Past<'_>,
+    request: &BacklogProfileRequest,
+) -> Option<(Timestamp, Timestamp)> {
+    let bars = range.grid.bars();
+    Some(bars.period(&bars.selected(request.selected_from, request.selected_to)?))
+}
+
+/// The sums from which a profile is made.
+#[derive(Debug, Clone, Copy)]
+pub struct Sources<'a> {
+    /// The sums of the listed queues, as far as the reader may see them.
+    pub range: &'a SumsRange,
+    /// A range whose `queue_waiting` includes the queues that are not listed.
+    pub all: &'a SumsRange,
+    /// The unredacted sums, because the cause would be wrong without a hidden lock or a masked
+    /// consumer. The profile must therefore be redacted afterwards.
+    pub past: &'a Past<'a>,
+    /// The items that still wait, if the listing has only one queue.
+    pub waiting: &'a WaitingItems,
+}
+
+/// Explains the listed queues. `kind_of` gives the present kind of a queue, which the sums do not
+/// show.
+pub fn profile(
+    sources: Sources<'_>,
+    request: &BacklogProfileRequest,
     listing: &Listing,
-    waiting: &WaitingItems,
     kind_of: impl Fn(&ZnodePath) -> Option<QueueKind>,
 ) -> BacklogProfile {
+    let range = sources.range;
     let is_one_queue = listing.others.is_none();
+    let bars = range.grid.bars();
+    let selection = selected_period(range, request).map(|period| part_of(range, period));
+    let counted = selection.as_ref().unwrap_or(range);
 
     let mut queues = Vec::new();
     for path in (listing.paths.iter()).filter(|path| range.queues.contains_key(*path)) {
-        let sums = total(range, path);
-        let kind = kind_of(path);
-        // The waiting is unknown to a reader from whom the claims are hidden.
-        let assessment = match waiting_ms(&sums) {
-            Some(_) => assess_queue(past, path, (range.grid.from, range.grid.end())),
-            None => QueueAssessment::default(),
-        };
-        let mut figures = figures_with_waiting(range, path, waiting);
-        figures.details.take_if(|_| !is_one_queue);
-
-        queues.push(RankedQueue {
-            path: path.clone(),
-            kind,
-            behind_ms: behind_ms(&sums),
-            waiting: waiting_at_end(range, path, kind == Some(QueueKind::Delay)),
-            has_claims: sums.attempts.is_some(),
-            figures,
-            explanation: assessment.explanation,
-            needs: assessment.needs,
-        });
+        let mut queue = ranked_queue(sources, counted, path, kind_of(path));
+        queue.figures.details.take_if(|_| !is_one_queue);
+        if request.chart {
+            queue.waiting_bars = by_bar(range, path, |sums| waiting_ms(sums).unwrap_or(0));
+        }
+        queues.push(queue);
     }
     // These sums can be a moment newer than those of the listing.
     queues.sort_by_key(|queue| Reverse(queue.behind_ms));
+
+    let chart = request.chart.then(|| WaitingChart {
+        selected: (bars.selected(request.selected_from, request.selected_to))
+            .map(|bars| (bars.start, bars.end)),
+        marks: range.marks.clone(),
+        ..waiting_chart(sources.all, bars)
+    });
+    let only = queues.first().filter(|_| is_one_queue && request.chart);
 
     BacklogProfile {
         path: listing.paths.first().filter(|_| is_one_queue).cloned(),
         from: range.grid.from,
         to: range.until,
+        work: only.map(|queue| work::queue_work(range, queue)),
         queues,
         other_queues: saturating_u32(listing.others.unwrap_or(0)),
         gaps: range.gaps.clone(),
+        chart,
+    }
+}
+
+/// `counted` has the sums of the selection, or else those of the whole range.
+fn ranked_queue(
+    sources: Sources<'_>,
+    counted: &SumsRange,
+    path: &ZnodePath,
+    kind: Option<QueueKind>,
+) -> RankedQueue {
+    let sums = total(counted, path);
+    let period = (counted.grid.from, counted.grid.end());
+    // The waiting is unknown to a reader from whom the claims are hidden.
+    let QueueAssessment { explanation, needs } = match waiting_ms(&sums) {
+        Some(_) => assess_queue(sources.past, path, period),
+        None => QueueAssessment::default(),
+    };
+    let explanation =
+        explanation.and_then(
+            |it| match sources.range.is_over(period, it.change.is_some()) {
+                true => it.into_past(),
+                false => Some(it),
+            },
+        );
+
+    let waiting = waiting_at_end(counted, path, kind == Some(QueueKind::Delay));
+    RankedQueue {
+        path: path.clone(),
+        kind,
+        behind_ms: behind_ms(&sums),
+        waiting,
+        is_behind: (explanation.as_ref().zip(waiting))
+            .is_some_and(|(explanation, waiting)| is_behind(explanation, waiting, &sums)),
+        has_claims: (sources.range.queue_cells(path).iter()).any(|it| it.sums.attempts.is_some()),
+        figures: figures_with_waiting(counted, path, sources.waiting),
+        explanation,
+        needs,
+        waiting_bars: Vec::new(),
+    }
+}
+
+/// Whether the `waiting` items are clearly more than before the change, and take a while at the
+/// queue's pace.
+fn is_behind(explanation: &BacklogExplanation, waiting: u32, sums: &Sums) -> bool {
+    /// Each pair is a number of items, and the milliseconds that they take.
+    const BOUNDS: [(u32, u64); 2] = [(10, 15_000), (5, 600_000)];
+
+    let usual = (explanation.change.as_ref()).map_or(0.0, |it| it.before.waiting);
+    let finished = sums.items.map_or(0, |it| it.finished);
+    let work_ms = (u64::from(waiting) * sums.recorded_ms).checked_div(finished);
+
+    f64::from(waiting) >= 2.0 * usual
+        && BOUNDS.iter().any(|&(items, millis)| {
+            waiting >= items && work_ms.is_none_or(|work_ms| work_ms >= millis)
+        })
+}
+
+/// Copies the sums of the queues in a period.
+fn part_of(range: &SumsRange, period: (Timestamp, Timestamp)) -> SumsRange {
+    let columns = range.grid.columns_in(period);
+    let grid = Grid::enclosing(range.grid.period(&columns), range.grid.column_ms);
+
+    let queues = range.queues.iter().map(|(path, cells)| {
+        let cells = cells.iter().filter(|cell| columns.contains(&cell.column));
+        let cells = cells.map(|cell| Cell {
+            column: cell.column - columns.start,
+            sums: cell.sums.clone(),
+        });
+        (path.clone(), cells.collect())
+    });
+    SumsRange {
+        grid,
+        until: grid.end().min(range.until),
+        queues: queues.collect(),
+        ..SumsRange::default()
+    }
+}
+
+/// Adds up a value of a queue in each bar of the chart.
+fn by_bar(range: &SumsRange, queue: &ZnodePath, value: impl Fn(&Sums) -> u64) -> Vec<u64> {
+    let bars = range.grid.bars();
+    let mut values = vec![0; bars.count];
+    for cell in range.queue_cells(queue) {
+        if let Some(bar) = bars.column_at(range.grid.start_of(cell.column)) {
+            values[bar] += value(&cell.sums);
+        }
+    }
+    values
+}
+
+fn waiting_chart(range: &SumsRange, bars: Grid) -> WaitingChart {
+    let mut sums = vec![QueueWaiting::default(); bars.count];
+    for (column, waiting) in range.queue_waiting.iter().enumerate() {
+        if let Some(bar) = bars.column_at(range.grid.start_of(column)) {
+            sums[bar].recorded_ms += waiting.recorded_ms;
+            sums[bar].waiting_ms += waiting.waiting_ms;
+        }
+    }
+
+    WaitingChart {
+        from: bars.from,
+        bar_ms: bars.column_ms,
+        recorded_ms: sums.iter().map(|it| it.recorded_ms).collect(),
+        total: sums.iter().map(|it| it.waiting_ms).collect(),
+        ..WaitingChart::default()
     }
 }
 
@@ -145,10 +274,12 @@ fn waiting_at_end(range: &SumsRange, queue: &ZnodePath, is_delayed: bool) -> Opt
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::Timestamp;
+    use zooscope_protocol::fact::backlog_cause::BacklogCause;
+    use zooscope_protocol::fact::cause::Part;
+    use zooscope_protocol::history::backlog::{BacklogChange, QueueLoad};
 
     use super::*;
-    use crate::sums::{Cell, Grid, ItemSums, QueueLevel};
+    use crate::sums::{ItemSums, QueueLevel};
 
     const MINUTE_MS: u64 = 60_000;
 
@@ -203,14 +334,89 @@ mod tests {
         }
     }
 
-    fn profile_of(range: &SumsRange, listing: &Listing) -> BacklogProfile {
-        profile(
+    fn answer(
+        [range, unredacted]: [&SumsRange; 2],
+        request: &BacklogProfileRequest,
+        listing: &Listing,
+    ) -> BacklogProfile {
+        let sources = Sources {
             range,
-            &Past::only(range),
-            listing,
-            &WaitingItems::default(),
-            |it| (it.as_str() == "/delayed").then_some(QueueKind::Delay),
-        )
+            all: range,
+            past: &Past::only(unredacted),
+            waiting: &WaitingItems::default(),
+        };
+        profile(sources, request, listing, |it| {
+            (it.as_str() == "/delayed").then_some(QueueKind::Delay)
+        })
+    }
+
+    fn profile_of(range: &SumsRange, listing: &Listing) -> BacklogProfile {
+        answer([range; 2], &BacklogProfileRequest::default(), listing)
+    }
+
+    #[test]
+    fn selection_limits_the_figures_but_not_the_chart() {
+        let queue = path("/jobs");
+        let cells = [minute(2, 2, 59), minute(40, 40, 19), minute(0, 0, 99)];
+        let until = Timestamp(3 * MINUTE_MS.cast_signed());
+        let mut range = SumsRange {
+            grid: Grid::enclosing((Timestamp(0), until), MINUTE_MS),
+            until,
+            queue_waiting: vec![QueueWaiting::default(); 3],
+            ..SumsRange::default()
+        };
+        for (column, sums) in cells.into_iter().enumerate() {
+            range.queue_waiting[column].add(&sums);
+            let cells = range.queues.entry(queue.clone()).or_default();
+            cells.push(Cell { column, sums });
+        }
+
+        let request = BacklogProfileRequest {
+            selected_from: Some(Timestamp(70_000)),
+            selected_to: Some(Timestamp(80_000)),
+            chart: true,
+            ..BacklogProfileRequest::default()
+        };
+        let profile = answer([&range; 2], &request, &Listing::only(queue));
+
+        let (chart, queue) = (profile.chart.unwrap(), &profile.queues[0]);
+        assert_eq!(chart.selected, Some((1, 2)));
+        assert_eq!(chart.total, [120_000, 2_400_000, 0]);
+        assert_eq!(queue.waiting_bars, chart.total);
+        assert_eq!(profile.work.unwrap().finished, [59, 19, 99]);
+        assert_eq!(
+            (queue.figures.finished, queue.waiting),
+            (Some(19), Some(40))
+        );
+        assert_eq!(queue.figures.from, Timestamp(60_000));
+    }
+
+    #[test]
+    fn small_quick_or_usual_backlog_is_not_behind() {
+        let check = |usual: f64, waiting, finished| {
+            let cause = BacklogCause::MoreWaiting {
+                before: 0,
+                after: 0,
+                part: Part::default(),
+            };
+            let before = QueueLoad {
+                waiting: usual,
+                ..QueueLoad::default()
+            };
+            let change = BacklogChange {
+                since: Timestamp(0),
+                until: None,
+                before,
+                after: QueueLoad::default(),
+            };
+            let explanation = BacklogExplanation::new(vec![cause], Some(change)).unwrap();
+            is_behind(&explanation, waiting, &minute(0, 0, finished))
+        };
+
+        assert!(check(1.0, 30, 20) && check(0.0, 5, 0));
+        assert!(!check(1.0, 9, 20), "too few items");
+        assert!(!check(1.0, 30, 6_000), "they take 0.3 s");
+        assert!(!check(25.0, 30, 20), "as many waited before");
     }
 
     #[test]
@@ -259,10 +465,8 @@ mod tests {
         let mut hidden = all.clone();
         hidden.queues.get_mut(&queue).unwrap()[0].sums.hide_claims();
 
-        let (past, listing) = (Past::only(&all), Listing::only(queue));
-        let needs = |range| {
-            profile(range, &past, &listing, &WaitingItems::default(), |_| None).queues[0].needs
-        };
+        let (request, listing) = (BacklogProfileRequest::default(), Listing::only(queue));
+        let needs = |range| answer([range, &all], &request, &listing).queues[0].needs;
         assert!(needs(&all).is_some());
         assert_eq!(needs(&hidden), None);
     }

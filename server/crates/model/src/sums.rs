@@ -20,10 +20,11 @@ pub use histogram::Histogram;
 pub use lock_profiler::LockProfiler;
 pub use lock_sums::{LockSums, TurnSums};
 pub use names::ClientKey;
+pub(crate) use queue_history::attempt_figures;
 pub use queue_history::{figures_with_waiting, queue_figures, queue_history, widen_waits};
 pub use queue_profiler::QueueProfiler;
 pub use queue_sums::{
     AttemptSums, FieldSums, Groups, InnerLockSums, ItemSums, QueueDetails, QueueLevel, QueueSums,
     SampledRates, ValueSums,
 };
-pub use range::{Cell, ClientName, Coverage, Place, SumsRange};
+pub use range::{Cell, ClientName, Coverage, Place, QueueWaiting, SumsRange};

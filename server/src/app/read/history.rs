@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use zooscope_cluster::{ChangesQuery, ItemsQuery, Scope};
-use zooscope_model::backlog::{self, Listing};
+use zooscope_model::backlog::{self, Listing, Sources};
 use zooscope_model::contention::{
     contention_map, detail_start, family_statistics, is_wide, profile, widen_timeline,
 };
@@ -391,17 +391,22 @@ impl Read for BacklogProfileRequest {
         let limit = check_limit(self.limit, 50)?;
         let times = time_range(&source, self.from, self.to)?;
         let revision = source.visible.revision();
-        let waiting = self
-            .path
-            .as_ref()
-            .map(|path| waiting_items(&source, path, times));
+        let counted = (times.0, self.selected_to.unwrap_or(times.1).min(times.1));
+        let waiting = (self.path.as_ref()).map(|path| waiting_items(&source, path, counted));
         let cluster = source.unredacted.clone();
         let is_restricted = !source.visible.visibility.is_unrestricted();
 
         let answer = with_sums(&source, move |read| {
-            let listing = match self.path {
-                Some(path) => Listing::only(path),
-                None => Listing::furthest_behind(&read(times, Scope::QueueTotals)?, limit),
+            let (listing, totals) = match self.path.clone() {
+                Some(path) => (Listing::only(path), None),
+                None => {
+                    let scope = Scope::QueueTotals(&self.q);
+                    let totals = read(times, scope)?;
+                    let period = backlog::selected_period(&totals, &self);
+                    let selected = period.map(|period| read(period, scope)).transpose()?;
+                    let ranked = selected.as_ref().unwrap_or(&totals);
+                    (Listing::furthest_behind(ranked, limit), Some(totals))
+                }
             };
             let scope = Scope::QueuesSinceRecorded(&listing.paths);
             let sums = read(times, scope)?;
@@ -412,14 +417,16 @@ impl Read for BacklogProfileRequest {
                     .read_sums(times, scope, &Unrestricted)
                     .ok()
             };
-            let all = is_restricted.then(|| read_all(times)).flatten();
-            Ok(backlog::profile(
-                &sums,
-                &Past::new(all.as_ref().unwrap_or(&sums), &read_all),
-                &listing,
-                &waiting.unwrap_or_default(),
-                |path| Some(present_queue(&revision, path)?.kind),
-            ))
+            let unredacted = is_restricted.then(|| read_all(times)).flatten();
+            let sources = Sources {
+                range: &sums,
+                all: totals.as_ref().unwrap_or(&sums),
+                past: &Past::new(unredacted.as_ref().unwrap_or(&sums), &read_all),
+                waiting: &waiting.unwrap_or_default(),
+            };
+            Ok(backlog::profile(sources, &self, &listing, |path| {
+                Some(present_queue(&revision, path)?.kind)
+            }))
         });
         answer.await
     }

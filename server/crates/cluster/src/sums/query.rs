@@ -32,16 +32,17 @@ pub enum Scope<'a> {
     Queue(&'a ZnodePath),
     /// These queues, from the first column that was recorded.
     QueuesSinceRecorded(&'a [ZnodePath]),
-    /// All queues, from the first column that was recorded. Each queue gets only one cell, which
-    /// has the totals of the range without details, and stands in the queue's last column.
-    QueueTotals,
+    /// The queues whose path contains this text, ignoring case, from the first column that was
+    /// recorded. Each queue gets only one cell, which has the totals of the range without details,
+    /// and stands in the queue's last column.
+    QueueTotals(&'a str),
 }
 
 impl<'a> Scope<'a> {
     pub(super) fn kind(self) -> Kind {
         match self {
             Self::Locks | Self::LocksSinceRecorded | Self::Lock(_) | Self::Family(_) => Kind::Locks,
-            Self::Queues | Self::Queue(_) | Self::QueuesSinceRecorded(_) | Self::QueueTotals => {
+            Self::Queues | Self::Queue(_) | Self::QueuesSinceRecorded(_) | Self::QueueTotals(_) => {
                 Kind::Queues
             }
         }
@@ -50,7 +51,7 @@ impl<'a> Scope<'a> {
     pub(super) fn is_since_recorded(self) -> bool {
         matches!(
             self,
-            Self::LocksSinceRecorded | Self::QueuesSinceRecorded(_) | Self::QueueTotals
+            Self::LocksSinceRecorded | Self::QueuesSinceRecorded(_) | Self::QueueTotals(_)
         )
     }
 

@@ -26,6 +26,7 @@ pub(super) fn read_range(
     let mut range = SumsRange {
         grid,
         until: grid.end().min(query.now),
+        read_at: query.now,
         begins_late: grid.from > query.from,
         gaps: Vec::from_iter(lost_period(database, query.from.min(grid.from))?),
         ..SumsRange::default()

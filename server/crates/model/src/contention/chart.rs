@@ -9,7 +9,6 @@ use zooscope_protocol::history::contention::{Bars, WaitingChart};
 use super::subject::Subject;
 use crate::sums::{Cell, ClientName, Grid, LockSums, SumsRange, TurnSums};
 
-const MAX_BARS: u64 = 75;
 const MAX_CLIENTS: usize = 12;
 
 /// Maps the columns of a range to the bars of a chart.
@@ -21,7 +20,7 @@ pub(super) struct Chart<'a> {
 
 impl<'a> Chart<'a> {
     pub(super) fn of(range: &'a SumsRange) -> Self {
-        let bars = range.grid.merged(MAX_BARS);
+        let bars = range.grid.bars();
         Self { range, bars }
     }
 
@@ -31,8 +30,7 @@ impl<'a> Chart<'a> {
     }
 
     pub(super) fn columns_of(self, bars: &Range<usize>) -> Range<usize> {
-        let period = (self.bars.start_of(bars.start), self.bars.start_of(bars.end));
-        self.range.grid.columns_in(period)
+        self.range.grid.columns_in(self.bars.period(bars))
     }
 
     /// Builds the chart of the waiting time in `cells`. Each of `locks` gets a

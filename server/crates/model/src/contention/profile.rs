@@ -43,11 +43,7 @@ pub fn profile(
     let path = request.path.as_ref();
     let client = request.client.as_deref();
     let chart = Chart::of(range);
-    let selected = request.selected_from.or(request.selected_to).map(|_| {
-        let from = request.selected_from.unwrap_or(range.grid.from);
-        let to = request.selected_to.unwrap_or(range.until);
-        chart.bars.columns_in((from, to))
-    });
+    let selected = (chart.bars).selected(request.selected_from, request.selected_to);
     let period = Period {
         past,
         range,
@@ -245,12 +241,12 @@ impl<'a> Period<'a> {
             return None;
         }
 
-        let grid = self.range.grid;
-        let period = (
-            grid.start_of(self.columns.start),
-            grid.start_of(self.columns.end),
-        );
-        explain_lock(self.past, path, period)
+        let period = self.range.grid.period(&self.columns);
+        let explanation = explain_lock(self.past, path, period)?;
+        match self.range.is_over(period, explanation.change.is_some()) {
+            true => explanation.into_past(),
+            false => Some(explanation),
+        }
     }
 
     fn row(&self, subject: &Subject<'_>, client: Option<&str>) -> RankedLock {

@@ -8,6 +8,7 @@ use zooscope_protocol::Timestamp;
 const ROUND_WIDTHS_S: [u64; 15] = [
     1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1_800, 3_600, 7_200, 10_800, 21_600,
 ];
+const MAX_BARS: u64 = 75;
 /// The latest time in a grid. Later times could overflow.
 const MAX_TIME: i64 = i64::MAX / 4;
 
@@ -59,6 +60,24 @@ impl Grid {
     #[must_use]
     pub fn merged(self, max_count: u64) -> Self {
         Self::fitting((self.from, self.end()), self.column_ms.max(1), max_count)
+    }
+
+    /// Merges these columns into the bars of a chart.
+    #[must_use]
+    pub fn bars(self) -> Self {
+        self.merged(MAX_BARS)
+    }
+
+    /// Returns the columns that a selection overlaps, or `None` if it has neither a start nor an
+    /// end.
+    pub fn selected(self, from: Option<Timestamp>, to: Option<Timestamp>) -> Option<Range<usize>> {
+        from.or(to)?;
+        Some(self.columns_in((from.unwrap_or(self.from), to.unwrap_or(self.end()))))
+    }
+
+    /// Returns the start of the first of some columns, and the end of the last.
+    pub fn period(self, columns: &Range<usize>) -> (Timestamp, Timestamp) {
+        (self.start_of(columns.start), self.start_of(columns.end))
     }
 
     pub fn start_of(self, column: usize) -> Timestamp {

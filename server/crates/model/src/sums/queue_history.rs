@@ -182,7 +182,7 @@ fn mean_wait_ms(items: ItemSums) -> Option<u64> {
     (count > 0).then(|| items.waits.total_ms / count.saturating_add(items.unread))
 }
 
-fn attempt_figures(sums: AttemptSums) -> AttemptFigures {
+pub(crate) fn attempt_figures(sums: AttemptSums) -> AttemptFigures {
     AttemptFigures {
         count: sums.count,
         mean_ms: sums.total_ms.checked_div(sums.count),

@@ -24,6 +24,8 @@ pub struct SumsRange {
     pub grid: Grid,
     /// The end of the last column, or the present if that is earlier.
     pub until: Timestamp,
+    /// The time at which the sums were read.
+    pub read_at: Timestamp,
     /// Whether the range begins later than was requested, because nothing was recorded before.
     pub begins_late: bool,
     /// How completely the locks were recorded in each column. Each queue has its own coverage.
@@ -32,6 +34,8 @@ pub struct SumsRange {
     pub places: BTreeMap<Place, Vec<Cell>>,
     /// The cells of each queue, sorted by column.
     pub queues: BTreeMap<ZnodePath, Vec<Cell<QueueSums<ClientName>>>>,
+    /// The waiting of all `queues` in each column. The list may be empty.
+    pub queue_waiting: Vec<QueueWaiting>,
     /// The locks whose waiters may be standbys.
     pub possible_elections: BTreeSet<ZnodePath>,
     /// For each client name, the subtrees that contain the znodes from which it was taken.
@@ -57,6 +61,14 @@ pub struct Coverage {
     pub items: Option<u64>,
 }
 
+/// The waiting items of several queues in one column.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct QueueWaiting {
+    /// The longest time for which the waiting items of one of the queues were counted.
+    pub recorded_ms: u64,
+    pub waiting_ms: u64,
+}
+
 /// The lock, or the group of locks, that a row of sums describes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Place {
@@ -71,6 +83,15 @@ pub enum Place {
 pub struct Cell<S = LockSums<ClientName>> {
     pub column: usize,
     pub sums: S,
+}
+
+impl QueueWaiting {
+    pub fn add<C: Ord>(&mut self, sums: &QueueSums<C>) {
+        if let Some(waiting_ms) = sums.counted().and_then(|it| it.waiting_ms) {
+            self.recorded_ms = self.recorded_ms.max(sums.recorded_ms);
+            self.waiting_ms = self.waiting_ms.saturating_add(waiting_ms);
+        }
+    }
 }
 
 impl Place {
@@ -101,6 +122,16 @@ impl Place {
 impl SumsRange {
     pub fn all_columns(&self) -> Range<usize> {
         0..self.columns.len()
+    }
+
+    /// Whether the explanation of a period needs the past tense. A change is followed beyond the
+    /// period, to the end of the range.
+    pub fn is_over(&self, (_, end): (Timestamp, Timestamp), is_change: bool) -> bool {
+        /// A client's "now" has passed when its request arrives.
+        const MAX_DELAY_MS: u64 = 30_000;
+
+        let known_until = if is_change { self.until } else { end };
+        known_until.millis_until(self.read_at) > MAX_DELAY_MS
     }
 
     pub fn queue_cells(&self, queue: &ZnodePath) -> &[Cell<QueueSums<ClientName>>] {

@@ -6,9 +6,9 @@ use std::fmt;
 use zooscope_protocol::access::redact::Reader;
 use zooscope_protocol::history::problem::ProblemKey;
 use zooscope_protocol::stream::view::{
-    ApplicationQuery, ApplicationsQuery, EventFilter, ItemStart, ListQuery, LockListQuery,
-    LockQuery, LockScope, NodeQuery, OverviewQuery, ProblemFilter, QueueQuery, SessionQuery,
-    SessionsQuery, SortedList, StatusQuery, WaitsQuery, WatchersQuery,
+    ApplicationQuery, ApplicationsQuery, ChosenQueuesQuery, EventFilter, ItemStart, ListQuery,
+    LockListQuery, LockQuery, LockScope, NodeQuery, OverviewQuery, ProblemFilter, QueueQuery,
+    SessionQuery, SessionsQuery, SortedList, StatusQuery, WaitsQuery, WatchersQuery,
 };
 use zooscope_protocol::tree::lock::LockSort;
 use zooscope_protocol::{ClusterInfo, Content, RevisionId, View};
@@ -78,6 +78,7 @@ impl<'a> ContentSource<'a> {
                 let query = ListQuery::first(query, *sort, *limit as usize);
                 Self::query(query, |page| Content::Queues(SortedList::new(page, *sort)))
             }
+            View::ChosenQueues { paths } => Self::query(ChosenQueuesQuery(paths), Content::Queues),
             View::Queue { path, start, limit } => {
                 let query = QueueQuery {
                     path,

@@ -9,9 +9,7 @@ use zooscope_protocol::stream::view::{
     FindingsQuery, LockScope, Overview, OverviewQuery, QueueTotals, StatusQuery,
 };
 use zooscope_protocol::tree::queue::QueueSort;
-use zooscope_protocol::{
-    ClusterInfo, Lock, LockFamily, LockKind, Queue, QueueKind, QueueState, ZnodePath,
-};
+use zooscope_protocol::{ClusterInfo, Lock, LockFamily, LockKind, Queue, ZnodePath};
 
 use super::families::{folded_families, with_member_details};
 use super::lock_selection::{filtered, in_scope};
@@ -259,30 +257,9 @@ fn queue_totals(mut queues: Vec<Queue>, reader: &dyn Reader) -> QueueTotals {
     let worst_state = troubled().next().and_then(|queue| queue.state);
     let in_worst_state = troubled().filter(|queue| queue.state == worst_state);
 
-    let (dead, live): (Vec<&Queue>, Vec<&Queue>) = queues
-        .iter()
-        .partition(|queue| queue.kind == QueueKind::DeadLetter);
-    let due = live
-        .iter()
-        .filter(|queue| queue.state != Some(QueueState::Scheduled));
-    let oldest = due
-        .filter_map(|queue| Some((queue.oldest?, &queue.path)))
-        .min();
-    let sum = |rate: fn(&Queue) -> Option<f64>| {
-        live.iter()
-            .copied()
-            .filter_map(rate)
-            .reduce(|sum, rate| sum + rate)
-    };
-
     QueueTotals {
         with_problem: saturating_u32(troubled().count()),
         worst_state,
         in_worst_state: saturating_u32(in_worst_state.count()),
-        oldest: oldest.map(|(created, path)| (created, path.clone())),
-        in_rate: sum(|queue| queue.in_rate),
-        out_rate: sum(|queue| queue.out_rate),
-        dead_letters: dead.iter().map(|queue| u64::from(queue.depth)).sum(),
-        dead_letter_queues: saturating_u32(dead.iter().filter(|queue| queue.depth > 0).count()),
     }
 }

@@ -1,9 +1,13 @@
 //! The views of queues and their items.
 
+use std::collections::BTreeSet;
+
 use imbl::ordmap::DiffItem;
 use zooscope_protocol::access::redact::Reader;
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::stream::view::{ItemStart, ListPage, QueueDetail, QueueQuery, QueuesQuery};
+use zooscope_protocol::stream::view::{
+    ChosenQueuesQuery, ItemStart, ListPage, QueueDetail, QueueList, QueueQuery, QueuesQuery,
+};
 use zooscope_protocol::tree::queue::{Claim, QueueSort};
 use zooscope_protocol::tree::recipe::DetectionReason;
 use zooscope_protocol::{Item, Member, Queue, QueueKind, ZnodePath};
@@ -28,6 +32,20 @@ impl Query for QueuesQuery<'_> {
     fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
         let positions = queue_positions(revision, self.text, self.sort);
         page(self, positions, |path| queue(revision, path))
+    }
+}
+
+impl Query for ChosenQueuesQuery<'_> {
+    type Answer = QueueList;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> QueueList {
+        let paths = BTreeSet::from_iter(self.0).into_iter();
+        let rows = Vec::from_iter(paths.filter_map(|path| queue(revision, path)));
+        QueueList {
+            sort: QueueSort::Path,
+            total: saturating_u32(rows.len()),
+            rows,
+        }
     }
 }
 

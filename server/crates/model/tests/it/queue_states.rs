@@ -483,21 +483,12 @@ fn totals_count_a_queue_only_once_it_has_a_problem() {
 
     let healthy = overview(&run.now).queue_totals;
     assert_eq!((healthy.with_problem, healthy.worst_state), (0, None));
-    assert!(healthy.out_rate > Some(1.0), "{healthy:?}");
 
     run.flow(400, 1, 0);
 
     let stopped = overview(&run.now).queue_totals;
     assert_eq!((stopped.with_problem, stopped.in_worst_state), (1, 1));
     assert_eq!(stopped.worst_state, Some(QueueState::Stopped));
-    assert_eq!(
-        stopped.oldest,
-        Some((run.queue().oldest.unwrap(), at("/q")))
-    );
-    assert_eq!(
-        (stopped.in_rate, stopped.out_rate),
-        (run.queue().in_rate, Some(0.0))
-    );
 }
 
 #[test]

@@ -13,7 +13,8 @@ fact!(
         /// The share of the rise of the load, in percent. `null` if the cause is not a part of a
         /// rise.
         pub percent: Option<u32>,
-        /// Whether the cause belongs to a change that has ended.
+        /// Whether the cause belongs to a change that has ended, or to a requested time that is
+        /// over.
         pub has_ended: bool,
     }
 );

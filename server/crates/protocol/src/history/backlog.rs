@@ -1,12 +1,15 @@
 //! Why queues are behind, and what they need to catch up.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::access::redact::{Reader, Redact};
 use crate::fact::Statement;
 use crate::fact::backlog_cause::{BacklogCause, BacklogCauseCode};
 use crate::history::RecordingGap;
-use crate::history::queue::QueueFigures;
+use crate::history::contention::WaitingChart;
+use crate::history::queue::{AttemptFigures, QueueFigures};
 use crate::{QueueKind, Timestamp, ZnodePath};
 
 /// The note for a queue whose recipe has no claims.
@@ -21,6 +24,12 @@ pub struct BacklogExplanation {
     pub headline: String,
     /// The causes, the main one first.
     pub causes: Vec<Statement<BacklogCause>>,
+    /// What an operator can do about the main cause.
+    #[serde(default)]
+    pub advice: String,
+    /// All the consumers that the causes blame.
+    #[serde(default)]
+    pub blamed_consumers: BTreeSet<String>,
     /// The lock for which the consumers wait, if that is one of the causes.
     pub lock: Option<ZnodePath>,
     /// Set if something has changed. `None` if the queue was behind for all the recorded time.
@@ -83,12 +92,35 @@ impl BacklogExplanation {
             _ => None,
         });
 
+        let blamed = causes.iter().flat_map(|cause| match cause {
+            BacklogCause::SlowConsumers { consumers, .. } => &consumers[..],
+            _ => &[],
+        });
+
         Some(Self {
             headline: causes.first()?.headline(),
+            advice: causes.first()?.advice().to_owned(),
+            blamed_consumers: blamed.filter_map(|it| it.name.clone()).collect(),
             causes: Statement::all(causes),
             lock,
             change,
         })
+    }
+
+    /// Returns this explanation in the past tense, for a time that is over.
+    #[cfg(feature = "facts")]
+    pub fn into_past(self) -> Option<Self> {
+        let mut causes = self.facts();
+        for cause in &mut causes {
+            cause.part_mut().has_ended = true;
+        }
+        Self::new(causes, self.change)
+    }
+
+    #[cfg(feature = "facts")]
+    fn facts(&self) -> Vec<BacklogCause> {
+        let facts = self.causes.iter().filter_map(Statement::fact);
+        facts.cloned().collect()
     }
 
     pub fn main_code(&self) -> Option<BacklogCauseCode> {
@@ -123,10 +155,52 @@ pub struct BacklogProfile {
     pub other_queues: u32,
     /// The gaps in the range. Averages leave them out.
     pub gaps: Vec<RecordingGap>,
+    /// The waiting items of all matching queues over time. Its series of locks and clients are
+    /// empty. Set only if the request asks for it.
+    pub chart: Option<WaitingChart>,
+    /// The work at the requested queue over time. Set only together with `path` and `chart`.
+    pub work: Option<QueueWork>,
+}
+
+/// The items and the consumers of one queue. Each list of numbers has one for each bar of the
+/// profile's chart.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct QueueWork {
+    pub arrived: Vec<u64>,
+    pub finished: Vec<u64>,
+    /// For how much of each bar the consumers are known. With many queues, they are kept only for
+    /// those that are furthest behind.
+    pub detailed_ms: Vec<u64>,
+    /// Up to 200 consumers that had an item in the range. Those that are blamed come first, then
+    /// those that have left, and each group is sorted by name.
+    pub consumers: Vec<ConsumerWork>,
+    /// The start of the time that the consumers' `attempts` cover: that of the change if it began
+    /// in the range or the selection, or else the start of the range or the selection.
+    pub since: Timestamp,
+    /// For how much of that time the consumers are known.
+    pub counted_ms: u64,
+}
+
+/// The work of one consumer, across all its sessions.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ConsumerWork {
+    /// The consumer's name. Its host is used instead if it has no stable name, or if the caller may
+    /// not see the name.
+    pub name: String,
+    /// The time for which it had items. With several items at once, that can exceed the bar.
+    pub busy_ms: Vec<u64>,
+    pub attempts: AttemptFigures,
+    /// When it last had an item, up to the end of the range or the selection.
+    pub last_worked: Timestamp,
+    /// Whether it has taken nothing since then although items waited, and the explanation says that
+    /// consumers have left. An idle consumer cannot be seen, so `false` proves nothing.
+    pub has_left: bool,
 }
 
 /// One queue in a [`BacklogProfile`].
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RankedQueue {
     pub path: ZnodePath,
@@ -139,14 +213,22 @@ pub struct RankedQueue {
     /// The number of items that are due and not taken at the end of the range. For a delay queue,
     /// it is the average of the last interval. `None` if it is unknown.
     pub waiting: Option<u32>,
+    /// Whether a backlog with a known cause remains at the end of the range. A backlog that is
+    /// small, or usual for this queue, does not count.
+    #[serde(default)]
+    pub is_behind: bool,
     /// Whether consumers claim their items. Otherwise the console cannot see the consumers.
     pub has_claims: bool,
-    /// The totals of the range. They have `details` only if the request has a `path`.
+    /// The totals of the range, or of the selection if there is one. They have `details` only if
+    /// the request has a `path`.
     pub figures: QueueFigures,
     /// `None` if the queue is not behind, and its load has not risen.
     pub explanation: Option<BacklogExplanation>,
     /// `None` without claims, with too few attempts, or if a lock or the listing is a cause.
     pub needs: Option<QueueNeeds>,
+    /// The waiting time in each bar of the profile's `chart`. Empty without a chart.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub waiting_bars: Vec<u64>,
 }
 
 /// Hidden queues and claims were left out before anything was ranked or counted.
@@ -162,12 +244,11 @@ impl Redact for BacklogProfile {
 impl Redact for BacklogExplanation {
     fn redact(&mut self, reader: &dyn Reader) {
         self.causes.redact(reader);
-        self.lock.take_if(|lock| !reader.can_see_locks(lock));
 
-        // The headline repeats the names and values of the main cause.
+        // The other fields repeat the names, paths and values of the causes.
         #[cfg(feature = "facts")]
-        if let Some(main) = self.causes.first().and_then(Statement::fact) {
-            self.headline = main.headline();
+        if let Some(redacted) = Self::new(self.facts(), self.change.clone()) {
+            *self = redacted;
         }
     }
 }

@@ -69,7 +69,7 @@ pub struct ContentionProfile {
 }
 
 /// The waiting time, in at most 75 bars whose width is a round duration. Divide a bar by its
-/// `recorded_ms` to get the average number of waiting clients.
+/// `recorded_ms` to get the average number of waiting clients or items.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct WaitingChart {
@@ -122,12 +122,23 @@ impl WaitExplanation {
 
         Some(Self {
             headline: main.headline(),
+            advice: main.advice().to_owned(),
             client,
             blamed_clients,
             other_lock,
             causes: Statement::all(causes),
             change,
         })
+    }
+
+    /// Returns this explanation in the past tense, for a time that is over.
+    #[cfg(feature = "facts")]
+    pub fn into_past(self) -> Option<Self> {
+        let mut causes = Vec::from_iter(self.causes.iter().filter_map(Statement::fact).cloned());
+        for cause in &mut causes {
+            cause.part_mut().has_ended = true;
+        }
+        Self::new(causes, self.change)
     }
 
     pub fn main_code(&self) -> Option<WaitCauseCode> {
@@ -248,6 +259,9 @@ pub struct WaitExplanation {
     /// The causes, the main one first. The parts of a rise come before the causes that were there
     /// all along.
     pub causes: Vec<Statement<WaitCause>>,
+    /// What an operator can do about the main cause.
+    #[serde(default)]
+    pub advice: String,
     /// The client that the main cause blames. Of several, this is the first by name.
     pub client: Option<String>,
     /// All the clients that the causes blame.

@@ -39,7 +39,7 @@ pub use locks::{
 };
 pub use overview::{Overview, OverviewQuery, QueueTotals, StatusQuery};
 pub use problems::ProblemFilter;
-pub use queues::{ItemStart, QueueDetail, QueueList, QueueQuery, QueuesQuery};
+pub use queues::{ChosenQueuesQuery, ItemStart, QueueDetail, QueueList, QueueQuery, QueuesQuery};
 pub use sessions::{
     LockMembership, SessionDetail, SessionList, SessionQuery, SessionsQuery, SourcesQuery,
 };
@@ -92,7 +92,7 @@ views! {
         /// Only the given locks and families, for example those that a ranking names. The content
         /// has the same form as for [`View::Locks`].
         ChosenLocks {
-            /// The paths of locks and the patterns of families, at most [`View::MAX_CHOSEN_LOCKS`].
+            /// The paths of locks and the patterns of families, at most [`View::MAX_CHOSEN`].
             paths: Vec<ZnodePath>,
         },
     }
@@ -110,6 +110,11 @@ views! {
             sort: QueueSort,
             /// The maximum number of rows, up to [`View::MAX_ROWS`].
             limit: u32,
+        },
+        /// Only the given queues, for example those that a ranking names.
+        ChosenQueues {
+            /// At most [`View::MAX_CHOSEN`] paths.
+            paths: Vec<ZnodePath>,
         },
     }
 
@@ -213,7 +218,7 @@ views! {
 impl View {
     /// The maximum number of rows of a view.
     pub const MAX_ROWS: u32 = 10_000;
-    pub const MAX_CHOSEN_LOCKS: usize = 100;
+    pub const MAX_CHOSEN: usize = 100;
 
     /// The znode that the view shows or is limited to.
     pub fn path(&self) -> Option<&ZnodePath> {
@@ -231,6 +236,7 @@ impl View {
             | Self::FilteredOverview { .. }
             | Self::Locks { .. }
             | Self::ChosenLocks { .. }
+            | Self::ChosenQueues { .. }
             | Self::Queues { .. }
             | Self::Sessions { .. }
             | Self::Session { .. }
@@ -260,6 +266,7 @@ impl View {
             | Self::Overview
             | Self::FilteredOverview { .. }
             | Self::ChosenLocks { .. }
+            | Self::ChosenQueues { .. }
             | Self::Lock { .. }
             | Self::Session { .. }
             | Self::Waits

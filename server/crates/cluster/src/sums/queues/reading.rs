@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use rusqlite::{Connection, Rows};
-use zooscope_model::sums::{Cell, ClientName, QueueSums, SumsRange};
+use zooscope_model::sums::{Cell, ClientName, QueueSums, QueueWaiting, SumsRange};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::Entries;
@@ -29,12 +29,17 @@ pub(in crate::sums) fn read(
     range: &mut SumsRange,
 ) -> rusqlite::Result<()> {
     let mut queues = visible_queues(database, query, range.grid.from)?;
+    if let Scope::QueueTotals(text) = query.scope {
+        let text = text.to_lowercase();
+        queues.retain(|_, queue| queue.path.as_str().to_lowercase().contains(&text));
+    }
     if queues.is_empty() {
         return Ok(());
     }
 
     let grid = range.grid;
-    let is_summed = matches!(query.scope, Scope::QueueTotals);
+    let is_summed = matches!(query.scope, Scope::QueueTotals(_));
+    range.queue_waiting = vec![QueueWaiting::default(); grid.count];
     let sql = "SELECT start, sums FROM queue_column WHERE width = ? AND start >= ? AND start < ? ORDER BY start";
     let mut select = database.prepare_cached(sql)?;
     let mut rows = select.query([grid.column_ms.cast_signed(), grid.from.0, grid.end().0])?;
@@ -50,6 +55,7 @@ pub(in crate::sums) fn read(
             if !queue.shows_claims {
                 sums.hide_claims();
             }
+            range.queue_waiting[column].add(&sums);
             if is_summed {
                 sums.details = None;
             }

@@ -240,7 +240,7 @@ fn short_history_has_narrow_columns_and_equal_totals() {
     assert_eq!((chosen.grid.column_ms, chosen.grid.count), (1_000, 3));
     assert_eq!(Vec::from_iter(chosen.queues.keys()), [&queue(1)]);
 
-    let totals = read(Scope::QueueTotals);
+    let totals = read(Scope::QueueTotals(""));
     assert_eq!(Vec::from_iter(totals.queues.keys()), [&queue(0), &queue(1)]);
     let columns = totals.queue_cells(&queue(1)).iter().map(|it| it.column);
     assert_eq!(Vec::from_iter(columns), [2]);
@@ -248,6 +248,14 @@ fn short_history_has_narrow_columns_and_equal_totals() {
     let mut expected = queue_figures(&chosen, &queue(1));
     assert!(expected.details.take().is_some());
     assert_eq!(queue_figures(&totals, &queue(1)), expected);
+
+    let waiting = |range: &SumsRange| {
+        let columns = range.queue_waiting.iter();
+        Vec::from_iter(columns.map(|it| (it.recorded_ms, it.waiting_ms)))
+    };
+    let filtered = read(Scope::QueueTotals("TENANTS/1"));
+    assert_eq!(Vec::from_iter(filtered.queues.keys()), [&queue(1)]);
+    assert_eq!(waiting(&filtered), waiting(&chosen));
 }
 
 mod heavy {

@@ -284,6 +284,18 @@ pub struct BacklogProfileRequest {
     pub from: Option<Timestamp>,
     /// The end of the time range. The default is now.
     pub to: Option<Timestamp>,
+    /// The start of a selection within the range. The figures and the ranking then cover only the
+    /// selection, which is widened to whole bars of the chart.
+    pub selected_from: Option<Timestamp>,
+    /// The end of the selection. The default is `to`.
+    pub selected_to: Option<Timestamp>,
+    /// Counts only the queues whose path contains this text, ignoring case. It has no effect if
+    /// `path` is set.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub q: String,
+    /// Whether to include a chart of the waiting items over time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub chart: bool,
     /// The maximum number of queues, 1 to 10,000. The default is 50.
     pub limit: Option<u32>,
 }

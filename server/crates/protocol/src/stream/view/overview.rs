@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::Deadlock;
 use crate::access::redact::{Reader, Redact};
 use crate::finding::FindingCount;
-use crate::{ClusterInfo, Finding, Lock, LockFamily, Queue, QueueState, Timestamp, ZnodePath};
+use crate::{ClusterInfo, Finding, Lock, LockFamily, Queue, QueueState};
 
 /// The state of the cluster's mirror.
 #[derive(Debug, Clone, Copy)]
@@ -74,16 +74,6 @@ pub struct QueueTotals {
     pub worst_state: Option<QueueState>,
     /// The number of queues that are in `worst_state`.
     pub in_worst_state: u32,
-    /// The creation time of the oldest item, and the path of its queue. Dead letters and queues
-    /// whose items are not due are ignored.
-    pub oldest: Option<(Timestamp, ZnodePath)>,
-    /// New items per second, without dead letters. `None` if no queue has a rate.
-    pub in_rate: Option<f64>,
-    /// Removed items per second, without dead letters. `None` if no queue has a rate.
-    pub out_rate: Option<f64>,
-    pub dead_letters: u64,
-    /// The number of directories that contain dead letters.
-    pub dead_letter_queues: u32,
 }
 
 impl Redact for ClusterInfo {

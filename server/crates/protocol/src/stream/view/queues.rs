@@ -13,6 +13,10 @@ use crate::{Item, Queue, ZnodePath};
 /// A page of queues. The text matches their paths.
 pub type QueuesQuery<'a> = ListQuery<'a, QueueSort>;
 
+/// Those of the given queues that exist, sorted by path.
+#[derive(Debug, Clone, Copy)]
+pub struct ChosenQueuesQuery<'a>(pub &'a [ZnodePath]);
+
 /// One queue with some of its items, in the order in which consumers take them.
 #[derive(Debug, Clone, Copy)]
 pub struct QueueQuery<'a> {
