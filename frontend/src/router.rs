@@ -299,6 +299,14 @@ impl Page {
         }
     }
 
+    /// Whether this page explains one lock, family, queue or client in a period.
+    fn is_explained(&self) -> bool {
+        matches!(
+            self,
+            Self::Lock(_) | Self::Family(_) | Self::Queue(_) | Self::Client(_)
+        )
+    }
+
     /// Whether this page can show a moment in the past. All other pages always show the present.
     pub fn has_past(&self) -> bool {
         match self {
@@ -459,19 +467,26 @@ impl Route {
         }
     }
 
-    /// Returns the route to another page of the same cluster, with the same moment, time axis and
-    /// selected time.
+    /// Returns the route to another page of the same cluster, with the same moment and time axis.
+    /// The selected time goes to each page that can show it. From one lock or queue to another, or
+    /// to a client, a zoom counts as the selected time.
     pub fn link(&self, page: Page) -> Self {
         let kept = self
             .query
             .iter()
-            .filter(|(key, _)| [MOMENT, SPAN, SELECTED].contains(&key.as_str()));
+            .filter(|(key, _)| key == MOMENT || key == SPAN);
 
-        Self {
+        let is_sideways = self.page.is_explained() && page.is_explained() && page != self.page;
+        let zoom = self.get(ZOOM).filter(|_| is_sideways);
+        let has_selection = page.is_explained() || matches!(page, Page::Locks | Page::Queues);
+        let selected = zoom.or(self.get(SELECTED)).filter(|_| has_selection);
+
+        let route = Self {
             cluster: self.cluster.clone(),
             page,
             query: kept.cloned().collect(),
-        }
+        };
+        route.with(SELECTED, selected.unwrap_or_default())
     }
 
     /// The list beside which the selected object is shown.
@@ -776,6 +791,13 @@ mod tests {
             locks.link(Page::Client("worker-7".to_owned())).href(),
             "/c/eu/client?name=worker-7&selected=1000-2000"
         );
+        assert_eq!(locks.link(Page::Overview).href(), "/c/eu/overview");
+
+        let queue = Page::Queue("/q".to_owned());
+        let zoomed = locks.link(queue.clone()).with(ZOOM, "1200-1500");
+        let selected = |page| zoomed.link(page).get(SELECTED).map(str::to_owned);
+        assert_eq!(selected(Page::Lock("/l".to_owned())).unwrap(), "1200-1500");
+        assert_eq!(selected(queue).unwrap(), "1000-2000");
     }
 
     #[test]

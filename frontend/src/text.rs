@@ -4,6 +4,7 @@
 
 mod actions;
 mod applications;
+mod backlog;
 mod contention;
 mod history;
 mod items;
@@ -28,6 +29,7 @@ use crate::format::{format_duration, format_number};
 
 pub use self::actions::*;
 pub use self::applications::*;
+pub use self::backlog::*;
 pub use self::contention::*;
 pub use self::history::*;
 pub use self::items::*;

@@ -55,6 +55,7 @@ mod sessions;
 mod settings;
 mod sign_in;
 mod slow_locks;
+mod slow_queues;
 mod transfer;
 mod tree;
 mod undo;

@@ -111,7 +111,7 @@ async fn check_groups_and_rates(browser: &Browser) {
         .wait_for_text("[data-testid=queue-group]", "In use")
         .await;
     browser
-        .wait_for_texts("[data-testid=tiles]", &["Oldest item", "in /", " out"])
+        .wait_for_texts("[data-testid=queues-sentence]", &["/queues/", "mean wait"])
         .await;
     browser
         .find(&format!("{row} .c-trend path.line[d^=M]"))

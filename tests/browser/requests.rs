@@ -1,4 +1,4 @@
-//! Each page asks once for the sums of its locks, and once for those of each queue.
+//! Each page asks once for the sums of its locks, and once for those of its queues.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use crate::helpers::open_screen;
 const QUESTIONS: &str = "
     return performance.getEntriesByType('resource').flatMap(entry => {
         const url = new URL(entry.name);
-        const route = url.pathname.match('/history/(contention|profile|family|queue)$');
+        const route = url.pathname.match('/history/(contention|profile|family|queue|backlog)$');
         url.searchParams.delete('from');
         url.searchParams.delete('to');
         return route ? [[route[1], url.search]] : [];
@@ -51,12 +51,12 @@ async fn each_page_asks_once_for_its_sums() {
     fixture.console.wait_for_items("/mail", 1).await;
 
     for (screen, routes) in [
-        ("overview", &["profile", "queue"][..]),
-        ("overview?by=holder", &["contention", "queue"]),
+        ("overview", &["backlog", "profile"][..]),
+        ("overview?by=holder", &["backlog", "contention"]),
         ("locks", &["profile"]),
         ("lock?path=/busy", &["profile"]),
-        ("queues", &["queue"]),
-        ("queue?path=/mail", &["queue"]),
+        ("queues", &["backlog"]),
+        ("queue?path=/mail", &["backlog", "queue"]),
     ] {
         open_screen(&browser, &fixture.console, screen).await;
         assert_eq!(

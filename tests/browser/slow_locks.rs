@@ -198,6 +198,17 @@ async fn check_selection(browser: &Browser) {
     browser.reload().await;
     browser.wait_for_text(SENTENCE, "up from").await;
     check_appearance(browser, "locks-selection").await;
+
+    // The selected time follows the click to the lock.
+    let note = browser.text("[data-testid=selection-note]").await;
+    let row = row_selector("lock", SLOW);
+    browser.click_selector(&format!("{row} .c-path")).await;
+    browser.wait_for_text(SLOW_HEADLINE, SLOW_CLIENT).await;
+    browser
+        .wait_for_exact_text("[data-testid=selection-note]", &note)
+        .await;
+    browser.script("history.back()").await;
+    browser.find(SENTENCE).await;
     browser.click("clear-selection").await;
     browser.wait_until_gone(SELECTION).await;
 

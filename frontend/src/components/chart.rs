@@ -168,7 +168,7 @@ fn still_shapes(gaps: &[(f64, f64)], shapes: Vec<Shape>) -> AnyView {
     time_shapes(move || gaps.clone(), move || shapes.clone(), Vec::new)
 }
 
-fn panel_view(panel: Panel, range: TimeRange, gaps: &[(f64, f64)]) -> AnyView {
+pub(crate) fn panel_view(panel: Panel, range: TimeRange, gaps: &[(f64, f64)]) -> AnyView {
     let highest = panel
         .series
         .iter()

@@ -112,14 +112,16 @@ pub(crate) fn time_axis(range: impl Fn() -> TimeRange + Send + 'static) -> AnyVi
     view! { <div node_ref=element><svg class="time-axis" aria-hidden="true">{dynamic(labels)}</svg></div> }.into_any()
 }
 
-/// Renders the control that chooses the time span of the page's charts, or resets their zoom.
+/// Renders the control that chooses the time span of the page's charts, or resets their zoom. A
+/// selected time has its own axis, and gets no control.
 pub(crate) fn span_control() -> AnyView {
     let rewind = expect_context::<Rewind>();
     let is_zoomed = Memo::new(move |_| rewind.zoom.read().is_some());
 
     let control = move || match is_zoomed.get() {
-        true => reset_zoom_button(),
-        false => option_control("Time axis", SPAN, &CHART_SPANS),
+        true => Some(reset_zoom_button()),
+        false => (rewind.selection.read().is_none())
+            .then(|| option_control("Time axis", SPAN, &CHART_SPANS)),
     };
     dynamic(control).into_any()
 }

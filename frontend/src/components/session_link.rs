@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use leptos::prelude::*;
 use zooscope_protocol::SessionId;
 
-use crate::components::name_text;
+use crate::components::{name_text, prose};
 use crate::format::{escape_invisible, identity_name, short_session, split_at_names};
 use crate::router::{Page, Router};
 
@@ -17,12 +17,12 @@ pub(crate) fn client_link(name: &str) -> AnyView {
     view! { <a class="link client-link" href=href title=title>{label}</a> }.into_any()
 }
 
-/// Renders plain text with a [`client_link`] for each of the `names` in it. Invisible characters
+/// Renders a sentence with a [`client_link`] for each of the `names` in it. Invisible characters
 /// are escaped.
 pub(crate) fn linked_names(text: &str, names: &BTreeSet<String>) -> AnyView {
     let parts = split_at_names(text, names).into_iter().enumerate();
     let parts = parts.map(|(index, part)| match index % 2 {
-        0 => escape_invisible(part).into_any(),
+        0 => prose(&escape_invisible(part)).into_any(),
         _ => client_link(part),
     });
     Vec::from_iter(parts).into_any()

@@ -16,6 +16,8 @@ pub(crate) struct SettingStart {
     /// The limit whose field is prefilled with a proposal: twice the highest value seen so far.
     pub(crate) proposes: Option<Limit>,
     pub(crate) kind: Option<DeclaredKind>,
+    /// A field of the items that is added to those of the setting.
+    pub(crate) item_field: Option<String>,
 }
 
 impl SettingStart {
@@ -41,9 +43,10 @@ pub(crate) fn setting_button(
     let permissions = expect_context::<Permissions>();
 
     let path = start.path.clone();
-    let permission = start
-        .kind
-        .map_or(Permission::SetLimits, |_| Permission::DeclareRecipe);
+    let permission = match start.kind.is_some() || start.item_field.is_some() {
+        true => Permission::DeclareRecipe,
+        false => Permission::SetLimits,
+    };
     let disabled_reason = move || permissions.disabled_reason(&path, permission);
     guarded_button(testid, label, disabled_reason, move || {
         dialog.set(Some(start.clone()));

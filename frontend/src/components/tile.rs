@@ -64,7 +64,7 @@ impl Trend {
 }
 
 /// Renders a trend as an area whose scale starts at zero. Periods without data are hatched.
-pub(crate) fn trend_shapes(trend: Signal<Trend>) -> AnyView {
+fn trend_shapes(trend: Signal<Trend>) -> AnyView {
     let gaps = move || {
         let trend = trend.read();
         let is_loaded = !trend.steps.0.is_empty();

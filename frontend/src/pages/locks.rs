@@ -1,7 +1,6 @@
 //! The list of locks: those with a problem, the ranking by waiting, idle locks, and elections.
 
 pub(crate) mod client;
-mod explanation;
 mod family;
 pub(crate) mod lock;
 mod rows;
@@ -18,21 +17,18 @@ use zooscope_protocol::tree::lock::LockSort;
 pub(crate) use self::family::family_page;
 use self::rows::{pattern_text, table_view};
 use self::table::{LockTable, SORTS, TableScope};
-use self::waiting::{bar_note, ranked_layers, waiting_chart, waiting_notes, waiting_sentence};
+use self::waiting::{ranked_layers, waiting_notes, waiting_sentence};
 use crate::components::{
-    FilterField, button, dynamic, level_class, lock_level, option_control, span_control, when,
+    FilterField, dynamic, level_class, lock_level, option_control, span_control, when,
 };
 use crate::format::Level;
 use crate::panels::list::use_list;
 use crate::panels::profile::{Profile, ProfileChoice};
 use crate::panels::ranking::share_of;
+use crate::panels::waiting::{Drag, bar_note, selection_hint, waiting_chart};
 use crate::router::Router;
-use crate::state::{CONTENTION_ROWS, ClusterState, use_view, views};
+use crate::state::{CONTENTION_ROWS, ClusterState, Rewind, use_view, views};
 use crate::text;
-use crate::timeline::{Selection, TimeRange, bar_at};
-
-/// The query parameter with the selected time.
-const SELECTED: &str = "selected";
 
 #[component]
 pub(crate) fn Locks() -> impl IntoView {
@@ -51,7 +47,6 @@ pub(crate) fn Locks() -> impl IntoView {
     // it, while `data` has the current state of the locks.
     let profile = Profile::follow(move || {
         Some(ProfileChoice {
-            selection: Selection::from_url(&router.query(SELECTED)),
             text: data.query.get(),
             limit: data.limit.get(),
             ..ProfileChoice::default()
@@ -60,7 +55,12 @@ pub(crate) fn Locks() -> impl IntoView {
     let table = LockTable::new(data, profile, sort, TableScope::All(overview));
 
     let has_locks = overview.select(|it| it.locks > 0 || !it.top_families.is_empty());
-    let has_chart = move || has_locks.get() || !table.ranking.read().names.is_empty();
+    let rewind = expect_context::<Rewind>();
+    let has_chart = move || {
+        has_locks.get()
+            || rewind.selection.read().is_some()
+            || !table.ranking.read().names.is_empty()
+    };
     let problems = overview.select(|overview| {
         let level = overview.top_locks.iter().map(lock_level).max();
         Some((text::locks_headline(overview), level.unwrap_or(Level::Ok)))
@@ -144,34 +144,7 @@ fn answer(table: LockTable, problems: Memo<Option<((String, String), Level)>>) -
 }
 
 fn chart_panel(table: LockTable) -> AnyView {
-    let router = expect_context::<Router>();
     let profile = table.profile;
-
-    // A selection that reaches the last bar gets no end, so that it grows as time passes.
-    let select = move |range: Option<TimeRange>| {
-        let selection = range.map(|range| {
-            let is_last = |chart: &_| Some(bar_at(chart, range.to)? + 1 == chart.total.len());
-            let is_open = untrack(|| {
-                profile
-                    .times()?
-                    .is_present
-                    .then(|| profile.with_chart(is_last))?
-            });
-            Selection {
-                from: range.from,
-                to: (is_open != Some(true)).then_some(range.to),
-            }
-        });
-        router.set_query(
-            SELECTED,
-            &selection.map(Selection::to_url).unwrap_or_default(),
-        );
-    };
-    let has_selection = Memo::new(move |_| !router.query(SELECTED).is_empty());
-    let hint = move || match has_selection.get() {
-        true => button("clear-selection", "Clear selection", move || select(None)).into_any(),
-        false => view! { <span class="quiet bar-note">"Drag to select a time"</span> }.into_any(),
-    };
     let layers = ranked_layers(profile, table.ranking, table.is_read);
 
     view! {
@@ -180,10 +153,10 @@ fn chart_panel(table: LockTable) -> AnyView {
                 <h2>"Waiting clients"</h2>
                 {bar_note(profile)}
                 <span class="spacer"></span>
-                {dynamic(hint)}
+                {selection_hint(profile)}
                 {option_control("Colours", "by", &CONTENTION_ROWS)}
             </header>
-            <div class="waiting-body">{waiting_chart(profile, layers, Some(Callback::new(select)))}</div>
+            <div class="waiting-body">{waiting_chart(profile, "Waiting clients", layers, Drag::Selects, None)}</div>
             {waiting_notes(profile)}
         </section>
     }

@@ -11,19 +11,22 @@ use leptos::prelude::*;
 use zooscope_protocol::ZnodePath;
 
 use self::figures::key_figures;
-use crate::components::{Icon, blind_spots, dynamic, icon, loading_state, span_control, when};
+use crate::components::{
+    Icon, ListHandle, blind_spots, dynamic, icon, loading_state, span_control, when,
+};
 use crate::pages::overview::applications::application_section;
 use crate::pages::overview::contention::contention_section;
 use crate::pages::overview::demo_hints::demo_hints;
 use crate::pages::overview::first_steps::first_steps;
-use crate::pages::overview::queues::worst_queues;
+use crate::pages::overview::queues::{MAX_RANKED, follow_ranking, worst_queues};
 use crate::panels::ensemble::health_panel;
 use crate::panels::events;
 use crate::panels::files::activity::activity_panels;
 use crate::panels::files::start::start_verdicts;
 use crate::panels::problem::banner::problem_banner;
 use crate::panels::problem::parts::caveat_note;
-use crate::router::Router;
+use crate::panels::queue_ranking::QueueRanking;
+use crate::router::{Page, Router};
 use crate::state::{ClusterState, OpenProblems, capabilities, shows_files, use_view, views};
 
 use zooscope_protocol::stream::view::Overview as Summary;
@@ -36,6 +39,9 @@ pub(crate) fn Overview() -> impl IntoView {
     let has_servers = untrack(capabilities).servers;
     let ready = Memo::new(move |_| view.is_ready());
     let has_deadlocks = view.select(|summary| !summary.deadlocks.is_empty());
+
+    let queue_rows = ListHandle::new();
+    let ranking = follow_ranking(summary, queue_rows);
 
     let is_used = move || summary.with(|summary| summary.locks > 0 || summary.queues > 0);
     // Applications are not recorded, so a rewound page does not show them.
@@ -53,13 +59,22 @@ pub(crate) fn Overview() -> impl IntoView {
             {first_steps(summary)}
             {when(is_used, move || key_figures(summary))}
             {contention_section(summary)}
-            <div class="overview-pair">{worst_queues(summary)} {has_servers.then(health_panel)}</div>
+            <div class="overview-pair">{worst_queues(summary, queue_rows, ranking)} {has_servers.then(health_panel)}</div>
             {when(move || shows_applications() && is_used(), application_section)}
         }
         .into_any()
     };
 
-    let problems = move || ready.get().then(|| verdict(has_deadlocks.get()));
+    // The verdict waits for the ranking, so that it is not green for a moment while a queue is
+    // behind.
+    let has_verdict = Memo::new(move |_| {
+        ready.get() && (summary.read().queues == 0 || !ranking.profile.is_awaited.get())
+    });
+    let problems = move || {
+        has_verdict
+            .get()
+            .then(|| verdict(has_deadlocks.get(), ranking))
+    };
     let open_problems = expect_context::<OpenProblems>();
     let is_clear = move || open_problems.current(|list| list.open) == Some(0);
 
@@ -86,7 +101,8 @@ pub(crate) fn Overview() -> impl IntoView {
     }
 }
 
-fn verdict(has_deadlocks: bool) -> impl IntoView + use<> {
+fn verdict(has_deadlocks: bool, ranking: QueueRanking) -> Option<AnyView> {
+    let router = expect_context::<Router>();
     let problems = expect_context::<OpenProblems>();
     let cluster = expect_context::<ClusterState>();
 
@@ -96,6 +112,15 @@ fn verdict(has_deadlocks: bool) -> impl IntoView + use<> {
         && !has_deadlocks
         && !cluster.has_start_problem();
 
+    if cluster.has_evidence.get() && ranking.has_backlog_now() {
+        let is_current = ranking.profile.is_current();
+        let phrase = ranking.behind_phrase(MAX_RANKED).filter(|_| is_current);
+        let phrase = phrase.unwrap_or_else(|| "A queue is behind".to_owned());
+        let href = router.href(Page::Queues);
+        let link = view! { <a class="pill warn" href=href data-testid="queues-behind">{icon(Icon::WARN)} {phrase}</a> };
+        return Some(link.into_any());
+    }
+
     let verdict = if cluster.has_evidence.get() {
         no_problems.then_some(("pill ok", Icon::CHECK, "No problems found"))
     } else if cluster.thinned().is_some() {
@@ -104,5 +129,7 @@ fn verdict(has_deadlocks: bool) -> impl IntoView + use<> {
         Some(("pill warn", Icon::WARN, "Current problems are unknown"))
     };
 
-    verdict.map(|(class, symbol, label)| view! { <span class=class>{icon(symbol)} {label}</span> })
+    verdict.map(|(class, symbol, label)| {
+        view! { <span class=class>{icon(symbol)} {label}</span> }.into_any()
+    })
 }

@@ -3,8 +3,6 @@
 //! A trend is loaded again whenever its range changes. A range that follows the present should
 //! therefore end at [`Rewind::recent`], which moves only in steps.
 
-use std::sync::Arc;
-
 use leptos::prelude::*;
 use serde::de::DeserializeOwned;
 use zooscope_protocol::ZnodePath;
@@ -12,18 +10,12 @@ use zooscope_protocol::api::request::{QueueHistoryRequest, Request};
 use zooscope_protocol::cluster::ensemble::{EnsembleMark, MarkKind};
 use zooscope_protocol::history::queue::QueueHistory;
 
-use crate::components::{
-    ChartMark, Plot, Quantity, Trend, dynamic, prose, trend_chart, trend_shapes,
-};
-use crate::format::{format_number, or_unknown};
+use crate::components::{ChartMark, Quantity, Trend, dynamic, prose, trend_chart};
 use crate::panels::heat::waiter_trend;
 use crate::router::Router;
 use crate::state::{Fetch, Rewind, use_fetch};
 use crate::timeline::{Steps, TimeRange, queue_steps};
 use crate::{api, text};
-
-/// The number of presses of an arrow key that move the cursor across the chart in a row.
-const ROW_KEY_STEPS: usize = 60;
 
 pub(crate) fn ensemble_mark(mark: &EnsembleMark) -> ChartMark {
     ChartMark {
@@ -102,32 +94,6 @@ fn depth_trend(path: String) -> Signal<Trend> {
         }
     });
     trend.into()
-}
-
-/// The depth of a queue in a row of a table.
-pub(crate) fn depth_strip(path: String) -> AnyView {
-    let rewind = expect_context::<Rewind>();
-    let label = format!("Items in {path}");
-    let trend = depth_trend(path);
-
-    let value = move |at| {
-        let depth = trend.read().steps.value_at(at);
-        or_unknown(depth.map(|depth| format_number(depth as u64)))
-    };
-    let plot = Plot {
-        testid: "depth-row",
-        label,
-        range: Memo::new(move |_| trend.read().range),
-        key_steps: Signal::stored(ROW_KEY_STEPS),
-        describe: Arc::new(value),
-        open: Callback::new(move |at| rewind.open(at)),
-    };
-
-    let content = view! {
-        {trend_shapes(trend)}
-        <span class="plot-value num">{dynamic(move || rewind.pointed.get().map(value))}</span>
-    };
-    plot.view(content.into_any())
 }
 
 /// The waiters of a lock in the span of the page, on the Overview and on Problems.

@@ -25,8 +25,8 @@ pub(crate) const FIRST_ROWS: u32 = 100;
 pub(crate) const MAX_ROWS: u32 = View::MAX_ROWS;
 /// More rows are loaded when fewer than this many are left below the visible ones.
 pub(crate) const PRELOAD_ROWS: usize = 50;
-/// The number of columns in the two lists that have groups: locks and queues.
-const GROUPED_COLUMN_COUNT: &str = "8";
+/// The most columns of the two lists that have groups: locks and queues.
+const GROUPED_COLUMN_COUNT: &str = "10";
 
 /// The current data of a row. A row that leaves the list keeps its last data.
 pub(crate) type Row<T> = Memo<Option<T>>;
@@ -507,6 +507,30 @@ pub(crate) fn wide_row(
         <div class=class role="row" data-testid=testid aria-rowindex=move || (index.get() + 2).to_string()>
             <div class="c-wide" role="gridcell" aria-colspan=GROUPED_COLUMN_COUNT>{content}</div>
         </div>
+    }
+    .into_any()
+}
+
+/// Renders the heading of a group of rows, as the button that folds and unfolds them.
+pub(crate) fn fold_button(
+    key: &'static str,
+    is_open: Memo<bool>,
+    title: Signal<&'static str>,
+    size: Memo<Option<String>>,
+    toggle: impl Fn() + 'static,
+) -> AnyView {
+    view! {
+        <button
+            type="button"
+            class="fold"
+            data-testid=format!("fold-{key}")
+            aria-expanded=move || is_open.get().to_string()
+            on:click=move |_| toggle()
+        >
+            {icon(Icon::CHEVRON)}
+            <span class="strong">{title}</span>
+            <span class="quiet num">{size}</span>
+        </button>
     }
     .into_any()
 }

@@ -1,15 +1,17 @@
-//! Loads a *contention profile* and keeps it up to date. The profile comes from the recording, and
-//! says how much clients waited in a period, at which locks, and why. It covers all locks, one lock
-//! or family, or one client.
+//! Loads a *profile* and keeps it up to date. The profile comes from the recording, and says how
+//! much clients or items waited in a period, where, and why. It covers all locks or all queues, one
+//! of them, a family, or one client.
 
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::api::request::ContentionProfileRequest;
+use zooscope_protocol::api::request::{BacklogProfileRequest, ContentionProfileRequest};
+use zooscope_protocol::history::RecordingGap;
+use zooscope_protocol::history::backlog::{BacklogProfile, RankedQueue};
 use zooscope_protocol::history::contention::{ContentionProfile, RankedLock, WaitingChart};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
-use crate::api;
+use crate::api::{self, ApiError};
 use crate::browser::{scoped_timeout, sleep};
 use crate::components::change_count;
 use crate::lists::Ranking;
@@ -19,11 +21,11 @@ use crate::state::{
     utc_offset_minutes,
 };
 use crate::text::{self, ChartTimes};
-use crate::timeline::{Selection, TimeRange};
+use crate::timeline::{Selection, TimeRange, selected_bars};
 
 /// The longest ranking that is requested. Long rankings are costly, because the console explains
 /// each ranked lock again for each answer.
-const MAX_RANKED: u32 = 300;
+pub(crate) const MAX_RANKED: u32 = 300;
 const MIN_PAUSE_MS: i64 = 2_000;
 const MAX_PAUSE_MS: i64 = 10_000;
 const REFRESHES_PER_SPAN: i64 = 60;
@@ -36,21 +38,23 @@ const MAX_FIRST_WAIT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) enum Period {
-    /// The span or the zoom of the page's charts. In the past, the figures end at the moment that
-    /// the page shows.
+    /// The zoom, the selected time or the span of the page's charts. In the past, the figures end
+    /// at the moment that the page shows.
     #[default]
     Page,
     /// The period of this many milliseconds that ends at the moment that the page shows.
     Last(i64),
     Fixed(TimeRange),
+    Selected(Selection),
 }
 
-/// The parameters of a [`ContentionProfileRequest`], with a period that may move.
+/// The parameters of a request for a profile, with a period that may move.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ProfileChoice {
+    /// Whether the profile is about queues instead of locks.
+    pub(crate) of_queues: bool,
     pub(crate) path: Option<ZnodePath>,
     pub(crate) period: Period,
-    pub(crate) selection: Option<Selection>,
     pub(crate) text: String,
     pub(crate) client: Option<String>,
     pub(crate) limit: u32,
@@ -66,9 +70,76 @@ struct Key {
 
 struct Loaded {
     key: Key,
+    /// The range that was requested.
+    axis: TimeRange,
     times: ChartTimes,
-    profile: ContentionProfile,
+    answer: Answer,
 }
+
+enum Answer {
+    Locks(Box<ContentionProfile>),
+    Queues(Box<BacklogProfile>),
+}
+
+impl Answer {
+    async fn read(key: &Key, axis: TimeRange, selected: Selected) -> Result<Self, ApiError> {
+        let Key {
+            cluster, choice, ..
+        } = key;
+        let (from, to) = (Some(axis.from), Some(axis.to));
+        let (selected_from, selected_to) = selected;
+        let (path, q) = (choice.path.clone(), choice.text.clone());
+        let limit = Some(choice.limit.min(MAX_RANKED));
+
+        if choice.of_queues {
+            let request = BacklogProfileRequest {
+                path,
+                from,
+                to,
+                selected_from,
+                selected_to,
+                q,
+                chart: true,
+                limit,
+            };
+            return Ok(Self::Queues(Box::new(api::read(cluster, &request).await?)));
+        }
+
+        let request = ContentionProfileRequest {
+            path,
+            from,
+            to,
+            selected_from,
+            selected_to,
+            q,
+            client: choice.client.clone(),
+            // Only the chart tells which time a selection was widened to.
+            chart: choice.client.is_none() || selected_from.is_some(),
+            map: false,
+            limit,
+        };
+        Ok(Self::Locks(Box::new(api::read(cluster, &request).await?)))
+    }
+
+    fn range(&self) -> TimeRange {
+        match self {
+            Self::Locks(profile) => TimeRange::between(profile.from, profile.to),
+            Self::Queues(profile) => TimeRange::between(profile.from, profile.to),
+        }
+    }
+
+    fn chart(&self) -> Option<&WaitingChart> {
+        match self {
+            Self::Locks(profile) => profile.chart.as_ref(),
+            Self::Queues(profile) => profile.chart.as_ref(),
+        }
+    }
+}
+
+type Weights = dyn Fn() -> Option<Vec<(String, u64)>> + Send + Sync;
+
+/// The start and the end of the part of the axis that the figures cover.
+type Selected = (Option<Timestamp>, Option<Timestamp>);
 
 #[derive(Clone, Copy)]
 enum Source {
@@ -78,7 +149,7 @@ enum Source {
     Map(Rewind),
 }
 
-/// A contention profile that is kept up to date. The last answer stays while the next one loads.
+/// A profile that is kept up to date. The last answer stays while the next one loads.
 /// All methods read signals.
 #[derive(Clone, Copy)]
 pub(crate) struct Profile {
@@ -143,16 +214,81 @@ impl Profile {
         }
     }
 
-    pub(crate) fn with<T>(self, read: impl FnOnce(&ContentionProfile) -> Option<T>) -> Option<T> {
-        let is_loaded = self.is_loaded.get();
+    fn with_loaded<T>(self, read: impl FnOnce(&Loaded) -> Option<T>) -> Option<T> {
         match self.source {
-            Source::Own(fetch) => fetch.last_value(|it| is_loaded.then(|| read(&it.profile))?)?,
+            Source::Own(fetch) if self.is_loaded.get() => fetch.last_value(read)?,
+            _ => None,
+        }
+    }
+
+    /// Reads a profile of locks.
+    pub(crate) fn with<T>(self, read: impl FnOnce(&ContentionProfile) -> Option<T>) -> Option<T> {
+        match self.source {
+            Source::Own(_) => self.with_loaded(|loaded| match &loaded.answer {
+                Answer::Locks(profile) => read(profile),
+                Answer::Queues(_) => None,
+            }),
             Source::Map(rewind) => rewind.with_profile(|profile, _| read(profile))?,
         }
     }
 
+    pub(crate) fn with_queues<T>(
+        self,
+        read: impl FnOnce(&BacklogProfile) -> Option<T>,
+    ) -> Option<T> {
+        self.with_loaded(|loaded| match &loaded.answer {
+            Answer::Queues(profile) => read(profile),
+            Answer::Locks(_) => None,
+        })
+    }
+
+    /// Reads the queue of a profile that covers only one.
+    pub(crate) fn with_queue<T>(self, read: impl FnOnce(&RankedQueue) -> Option<T>) -> Option<T> {
+        self.with_queues(|profile| read(profile.path.as_ref().and(profile.queues.first())?))
+    }
+
     pub(crate) fn with_chart<T>(self, read: impl FnOnce(&WaitingChart) -> Option<T>) -> Option<T> {
-        self.with(|profile| read(profile.chart.as_ref()?))
+        self.with_loaded(|loaded| read(loaded.answer.chart()?))
+    }
+
+    pub(crate) fn gaps(self) -> Vec<RecordingGap> {
+        let of_locks = self.with(|profile| Some(profile.gaps.clone()));
+        let gaps = of_locks.or_else(|| self.with_queues(|profile| Some(profile.gaps.clone())));
+        gaps.unwrap_or_default()
+    }
+
+    /// The start and the end of the change that explains the profile's one lock, family or queue.
+    pub(crate) fn change(self) -> Option<(Timestamp, Option<Timestamp>)> {
+        let of_lock = self.with(|profile| {
+            let change = profile.explanation.as_ref()?.change.as_ref()?;
+            Some((change.since, change.until))
+        });
+        of_lock.or_else(|| {
+            let change = self.with_queue(|queue| queue.explanation.as_ref()?.change.clone())?;
+            Some((change.since, change.until))
+        })
+    }
+
+    /// The time axis that was requested.
+    pub(crate) fn axis(self) -> Option<TimeRange> {
+        self.with_loaded(|loaded| Some(loaded.axis))
+    }
+
+    /// The selected time for which the figures were requested.
+    pub(crate) fn selected(self) -> Option<TimeRange> {
+        self.with_loaded(|loaded| match loaded.key.choice.period {
+            Period::Selected(selection) => Some(selection.range),
+            _ => None,
+        })
+    }
+
+    /// Whether the figures end at the moment that the page shows.
+    pub(crate) fn is_current(self) -> bool {
+        let is_current = self.with_loaded(|Loaded { key, .. }| {
+            let follows = matches!(key.choice.period, Period::Page | Period::Last(_));
+            Some(follows && key.period.zoom.is_none())
+        });
+        is_current == Some(true)
     }
 
     pub(crate) fn times(self) -> Option<ChartTimes> {
@@ -160,7 +296,8 @@ impl Profile {
             Source::Own(fetch) => fetch.last_value(|loaded| loaded.times),
             Source::Map(rewind) => rewind.with_profile(|profile, choice| {
                 let is_present = choice.zoom.is_none() && choice.moment.is_none() && !shows_files();
-                chart_times(profile, choice.moment, is_present)
+                let range = TimeRange::between(profile.from, profile.to);
+                chart_times(range, choice.moment, is_present)
             }),
         }
     }
@@ -189,6 +326,11 @@ impl Profile {
         weights: impl Fn(&ContentionProfile) -> Vec<(String, u64)> + Send + Sync + 'static,
         is_read: Signal<bool>,
     ) -> Memo<Ranking> {
+        self.ranking_by(Box::new(move || self.with(|it| Some(weights(it)))), is_read)
+    }
+
+    /// Like [`Self::ranking`], for weights from any source.
+    pub(crate) fn ranking_by(self, weights: Box<Weights>, is_read: Signal<bool>) -> Memo<Ranking> {
         let last_choice = StoredValue::new(None);
 
         Memo::new(move |before: Option<&Ranking>| {
@@ -197,7 +339,7 @@ impl Profile {
             last_choice.set_value(choice);
 
             let before = before.cloned().unwrap_or_default();
-            let weights = self.with(|profile| Some(weights(profile)));
+            let weights = weights();
             match is_read.get() && is_same && !before.names.is_empty() {
                 true => before,
                 false => before.next(&weights.unwrap_or_default(), is_same),
@@ -215,7 +357,11 @@ fn load(choice: impl Fn() -> Option<ProfileChoice> + Send + Sync + 'static) -> F
     // end of a data directory's files.
     let info = expect_context::<ClusterState>().info;
     let key = Memo::new(move |_| {
-        let choice = choice().filter(|_| info.read().is_some() || clock.files().is_some())?;
+        let mut choice = choice().filter(|_| info.read().is_some() || clock.files().is_some())?;
+        if let (Period::Page, Some(selection)) = (choice.period, rewind.selection.get()) {
+            choice.period = Period::Selected(selection);
+        }
+
         let period = match choice.period {
             Period::Page => PeriodChoice {
                 span: router.query(SPAN),
@@ -226,7 +372,7 @@ fn load(choice: impl Fn() -> Option<ProfileChoice> + Send + Sync + 'static) -> F
                 moment: clock.moment.get(),
                 ..PeriodChoice::default()
             },
-            Period::Fixed(_) => PeriodChoice::default(),
+            Period::Fixed(_) | Period::Selected(_) => PeriodChoice::default(),
         };
         Some(Key {
             cluster: router.cluster(),
@@ -238,6 +384,11 @@ fn load(choice: impl Fn() -> Option<ProfileChoice> + Send + Sync + 'static) -> F
         Period::Page => rewind.chosen_range(),
         Period::Last(span_ms) => TimeRange::ending_at(Timestamp(clock.now()), span_ms),
         Period::Fixed(range) => range,
+        // An axis that reaches into the future keeps growing until its end.
+        Period::Selected(Selection { axis, .. }) => TimeRange {
+            to: axis.to.min(clock.present()),
+            ..axis
+        },
     };
 
     let last_range = StoredValue::new(None::<TimeRange>);
@@ -246,14 +397,19 @@ fn load(choice: impl Fn() -> Option<ProfileChoice> + Send + Sync + 'static) -> F
         move || key.get(),
         move |key: Key| {
             let range = untrack(|| range_of(key.choice.period));
-            // On a page that shows the past, the figures end at that moment, unless the user has
-            // selected a period in the chart.
-            let moment = key.period.moment.filter(|_| key.choice.selection.is_none());
+            let moment = key.period.moment;
             let is_present =
                 untrack(|| range.to >= clock.present() && !shows_files()) && moment.is_none();
-
-            let mut request = request(&key.choice, range);
-            request.selected_to = request.selected_to.or(moment.filter(|it| *it < range.to));
+            let selection = match key.choice.period {
+                Period::Selected(selection) => Some(selection.range),
+                _ => None,
+            };
+            // On a page that shows the past, the figures end at that moment, unless the user has
+            // selected a time.
+            let selected = match selection {
+                Some(selection) => (Some(selection.from), Some(selection.to)),
+                None => (None, moment.filter(|at| *at < range.to)),
+            };
 
             async move {
                 // The first request is sent without the debounce delay.
@@ -262,19 +418,24 @@ fn load(choice: impl Fn() -> Option<ProfileChoice> + Send + Sync + 'static) -> F
                 }
 
                 let started = browser_time_ms();
-                let answer = api::read(&key.cluster, &request).await;
-                let span_ms = answer.as_ref().map_or(i64::MAX, |it| it.to.0 - it.from.0);
+                let answer = Answer::read(&key, range, selected).await;
+                let span_ms = answer.as_ref().map_or(i64::MAX, |it| it.range().span_ms());
                 let pause_ms = (span_ms / REFRESHES_PER_SPAN).clamp(MIN_PAUSE_MS, MAX_PAUSE_MS);
                 let now = browser_time_ms();
                 next_load.try_set_value(now + pause_ms.max((now - started) * PAUSE_FACTOR));
                 last_range.try_set_value(answer.is_ok().then_some(range));
 
-                let profile = answer?;
-                let times = chart_times(&profile, moment, is_present);
+                let answer = answer?;
+                let mut times = chart_times(answer.range(), moment, is_present);
+                if let Some(selection) = selection {
+                    times.range = answer.chart().and_then(selected_bars).unwrap_or(selection);
+                    times.is_present = false;
+                }
                 Ok(Loaded {
                     key,
+                    axis: range,
                     times,
-                    profile,
+                    answer,
                 })
             }
         },
@@ -287,31 +448,14 @@ fn load(choice: impl Fn() -> Option<ProfileChoice> + Send + Sync + 'static) -> F
     fetch
 }
 
-/// Returns the period that the figures of a profile cover. It ends at `moment`, if there is one.
-fn chart_times(
-    profile: &ContentionProfile,
-    moment: Option<Timestamp>,
-    is_present: bool,
-) -> ChartTimes {
-    let to = moment.map_or(profile.to, |it| it.min(profile.to));
+/// Returns the period of a profile without a selection. It ends at `moment`, if there is one.
+fn chart_times(range: TimeRange, moment: Option<Timestamp>, is_present: bool) -> ChartTimes {
+    let to = moment.map_or(range.to, |it| it.min(range.to));
     ChartTimes {
-        range: TimeRange::between(profile.from, to),
+        range: TimeRange::between(range.from, to),
         is_present,
-        offset_minutes: utc_offset_minutes(profile.to),
-    }
-}
-
-fn request(choice: &ProfileChoice, range: TimeRange) -> ContentionProfileRequest {
-    ContentionProfileRequest {
-        path: choice.path.clone(),
-        from: Some(range.from),
-        to: Some(range.to),
-        selected_from: choice.selection.map(|selection| selection.from),
-        selected_to: choice.selection.and_then(|selection| selection.to),
-        q: choice.text.clone(),
-        client: choice.client.clone(),
-        chart: choice.client.is_none(),
-        map: false,
-        limit: Some(choice.limit.min(MAX_RANKED)),
+        followed_until: (!is_present).then_some(to),
+        now: Timestamp(browser_time_ms()),
+        offset_minutes: utc_offset_minutes(range.to),
     }
 }

@@ -1,37 +1,40 @@
 //! The table of queues, in their list and on the Overview.
 
+use std::collections::BTreeSet;
 use std::hash::Hash;
 
 use leptos::prelude::*;
 use zooscope_protocol::finding::FindingScope;
+use zooscope_protocol::history::backlog::RankedQueue;
 use zooscope_protocol::history::problem::ProblemRow;
-use zooscope_protocol::stream::view::QueueList;
 use zooscope_protocol::tree::queue::QueueSort;
 use zooscope_protocol::{Queue, QueueState, ZnodePath};
 
 use crate::components::{
-    Lines, ListHandle, duration, dynamic, highlighted, level_class, level_mark, mute_pill,
-    path_text, rows_box, short_time, text_of, worst_level,
+    Lines, ListHandle, duration, dynamic, highlighted, level_class, level_mark, linked_names,
+    mute_pill, path_text, rows_box, short_time, text_of, when, worst_level,
 };
-use crate::format::{Level, format_number, or_unknown};
-use crate::lists::QueueGroup;
+use crate::format::{Level, UNKNOWN, format_latency, format_number, or_unknown};
+use crate::lists::{OTHERS_CLASS, is_stuck};
 use crate::panels::cells::oldest_item_age;
-use crate::panels::charts::depth_strip;
-use crate::panels::list::{
-    Column, Row, Table, cells, grid, row_attributes, sortable_title, wide_row,
-};
+use crate::panels::list::{Column, Row, Table, cells, grid, row_attributes, sortable_title};
+use crate::panels::queue_ranking::QueueRanking;
+use crate::panels::ranking::{Cause, cause_text, labelled_bar, trend_spark};
 use crate::router::{Page, Router, UrlOption};
-use crate::state::{OpenProblems, Rewind, ViewHandle};
-use crate::text;
-use crate::timeline::CHART_WIDTH;
+use crate::state::OpenProblems;
+use crate::text::{self, Outlook};
 
 const RATE_HINT: &str = "The average of the last minute";
 const CONSUMERS_HINT: &str = "The consumers that had an item in the last minute";
+/// The scale of a trend reaches at least this many items, so that one or two look like few.
+const MIN_TREND_TOP: f64 = 10.0;
 
 #[derive(Clone, Copy)]
 struct QueueRow {
-    path: StoredValue<String>,
+    path: StoredValue<ZnodePath>,
+    ranking: QueueRanking,
     queue: Row<Queue>,
+    ranked: Row<RankedQueue>,
     /// The worst open problem of the queue.
     problem: Row<ProblemRow>,
     level: Memo<Level>,
@@ -40,8 +43,12 @@ struct QueueRow {
 
 const COLUMNS: &[Column<QueueRow>] = &[
     Column::new("c-path", "Queue", queue_name),
-    Column::new("c-state", "State", state),
-    Column::new("c-trend", "Items over time", trend),
+    Column::new("c-share", "Mean wait", mean_wait),
+    Column::new("c-trend", "Trend", |row: QueueRow| {
+        let bars = Memo::new(move |_| Some(row.ranked.read().as_ref()?.waiting_bars.clone()));
+        trend_spark(row.ranking.profile, bars, MIN_TREND_TOP)
+    }),
+    Column::new("c-cause", "Main cause", cause),
     Column::new("c-depth right num strong", "Items", |row: QueueRow| {
         highlighted(row.queue, |queue| format_number(queue.depth.into()))
     })
@@ -62,6 +69,7 @@ const COLUMNS: &[Column<QueueRow>] = &[
             text_of(row.queue, count).into_any()
         },
     ),
+    Column::new("c-empty right num soft", "Empty in", empty_in),
 ];
 
 /// Renders the table of queues, which grows with its rows. If `sorts` is given, a click on a column
@@ -80,20 +88,22 @@ pub(crate) fn queue_table<K: Clone + Eq + Hash + Send + Sync + 'static>(
     let head = view! {
         <div class="row head" role="row" aria-rowindex="1">
             {sortable("c-path", "Queue", QueueSort::Path)}
-            <span class="c-state" role="columnheader">"State"</span>
-            <span class="c-trend" role="columnheader">"Items over time"</span>
+            {sortable("c-share", "Mean wait", QueueSort::Worst)}
+            <span class="c-trend" role="columnheader" title="The waiting items over time">"Trend"</span>
+            <span class="c-cause" role="columnheader">"Main cause"</span>
             {sortable("c-depth right", "Items", QueueSort::Depth)}
             {sortable("c-oldest right", "Oldest", QueueSort::Oldest)}
             <span class="c-in right" role="columnheader" title=RATE_HINT>"In/min"</span>
             <span class="c-out right" role="columnheader" title=RATE_HINT>"Out/min"</span>
             <span class="c-consumers right" role="columnheader" title=CONSUMERS_HINT>"Consumers"</span>
+            <span class="c-empty right" role="columnheader">"Empty in"</span>
         </div>
     };
 
     let table = Table {
-        class: "t-locks t-queues",
+        class: "t-locks t-ranking t-queues",
         label: "Queues",
-        lines: Lines::WithDetail,
+        lines: Lines::WithChart,
         head: head.into_any(),
     };
     let count = Memo::new(move |_| keys.with(Vec::len));
@@ -104,31 +114,9 @@ pub(crate) fn queue_table<K: Clone + Eq + Hash + Send + Sync + 'static>(
     )
 }
 
-pub(crate) fn heading_row(
-    view: ViewHandle<QueueList>,
-    group: QueueGroup,
-    index: Signal<usize>,
-) -> AnyView {
-    let size = view.select(move |list: &QueueList| group.size(list));
-    let size = move || size.get().map(|size| format_number(size as u64));
-    let title = match group {
-        QueueGroup::WithProblem => "With a problem",
-        QueueGroup::InUse => "In use",
-        QueueGroup::Empty => "Empty",
-        QueueGroup::DeadLetters => "Dead letters",
-    };
-
-    let content = view! {
-        <span class="group-title">
-            <span class="strong">{title}</span>
-            <span class="quiet num">{dynamic(size)}</span>
-        </span>
-    };
-    wide_row("row group-row", "queue-group", index, content.into_any())
-}
-
 pub(crate) fn queue_row(
     testid: &'static str,
+    ranking: QueueRanking,
     path: &ZnodePath,
     queue: Row<Queue>,
     dead_letters: Memo<u32>,
@@ -149,15 +137,18 @@ pub(crate) fn queue_row(
         has_problem.then(|| problems.find(|problem| problem.finding.about == scope))?
     });
 
+    let own = StoredValue::new(path.clone());
     let row = QueueRow {
-        path: StoredValue::new(path.to_string()),
+        path: own,
+        ranking,
         queue,
+        ranked: Memo::new(move |_| ranking.row(&own.read_value())),
         problem,
         level,
         dead_letters,
     };
-    let open = move || router.open_page(Page::Queue(row.path.get_value()));
-    let class = move || format!("row is-{}", level_class(level.get()));
+    let open = move || router.open_page(Page::Queue(own.read_value().to_string()));
+    let class = Memo::new(move |_| format!("row is-{} {}", level_class(level.get()), row.series()));
 
     view! {
         <div {..row_attributes(testid, index, open)} class=class data-path=path.to_string()>
@@ -167,40 +158,80 @@ pub(crate) fn queue_row(
     .into_any()
 }
 
-fn queue_name(
-    QueueRow {
-        path,
-        level,
-        problem,
-        dead_letters,
-        ..
-    }: QueueRow,
-) -> AnyView {
+impl QueueRow {
+    /// Returns the CSS class with the colour that the queue has in the chart. Reactive.
+    fn series(self) -> &'static str {
+        let ranking = self.ranking.ranking.read();
+        (ranking.colour_of(self.path.read_value().as_str())).unwrap_or(OTHERS_CLASS)
+    }
+
+    /// Returns the queue's row of the profile, if that ends at the moment that the page shows.
+    /// Reactive.
+    fn current(self) -> Option<RankedQueue> {
+        (self.ranked.get()).filter(|_| self.ranking.profile.is_current())
+    }
+}
+
+fn queue_name(row: QueueRow) -> AnyView {
     let router = expect_context::<Router>();
+    let path = row.path.read_value().to_string();
+    let name = path_text(&path);
+
     let dead_letter_link = move || {
-        let count = Some(dead_letters.get()).filter(|count| *count > 0)?;
-        let route = router
-            .link(Page::Queue(path.get_value()))
-            .with("tab", "dead-letters");
+        let count = Some(row.dead_letters.get()).filter(|count| *count > 0)?;
+        let route = router.link(Page::Queue(path.clone()));
+        let href = route.with("tab", "dead-letters").href();
         let label = text::many(count.into(), "dead letter", "dead letters");
-        Some(view! { <a class="link dead-letters" href=route.href()>{label}</a> })
+        Some(view! { <a class="link dead-letters" href=href>{label}</a> })
     };
 
     view! {
-        <span class="queue-mark">{dynamic(move || level_mark(level.get()))}</span>
-        <span class="lock-name mono">{path_text(&path.get_value())}</span>
-        {mute_pill(problem)}
-        {dynamic(dead_letter_link)}
+        <span class="row-mark">{dynamic(move || level_mark(row.level.get()))}</span>
+        <span class=move || format!("swatch {}", row.series())></span>
+        <span class="queue-name">
+            <span class="lock-name mono">{name}</span>
+            {dynamic(dead_letter_link)}
+        </span>
+        {mute_pill(row.problem)}
     }
     .into_any()
 }
 
-fn state(QueueRow { queue, problem, .. }: QueueRow) -> AnyView {
-    let label = Memo::new(move |_| {
-        Some(text::queue_row_state(
-            queue.read().as_ref()?,
-            problem.read().as_ref(),
-        ))
+fn mean_wait(row: QueueRow) -> AnyView {
+    labelled_bar(Memo::new(move |_| {
+        let wait_ms = row.ranked.read().as_ref()?.behind_ms?;
+        let share = wait_ms as f64 / row.ranking.longest_ms.get().max(1) as f64;
+        Some((format_latency(wait_ms), (share * 100.0).round()))
+    }))
+}
+
+/// Renders the queue's state and the main cause of its backlog. If the queue is stuck or no cause
+/// is known, it shows the details of its state instead.
+fn cause(row: QueueRow) -> AnyView {
+    let QueueRow { queue, problem, .. } = row;
+
+    let badge = Memo::new(move |_| {
+        let is_behind = row.current().is_some_and(|it| it.is_behind);
+        let state = queue.read().as_ref()?.state?;
+        let (label, level) = text::queue_badge(state, row.level.get(), is_behind);
+        Some((label, level?))
+    });
+    let pill = move || {
+        let (label, level) = badge.get()?;
+        Some(
+            view! { <span class=format!("pill {}", level_class(level)) data-testid="queue-badge">{label}</span> },
+        )
+    };
+
+    let cause = Memo::new(move |_| {
+        let is_stuck = queue.read().as_ref().is_some_and(is_stuck);
+        Cause::of_queue(row.ranking.profile, row.ranked.read().as_ref()?).filter(|_| !is_stuck)
+    });
+    let state = Memo::new(move |_| {
+        let problem = problem.read();
+        let state = text::queue_row_state(queue.read().as_ref()?, problem.as_ref());
+        let blocker = BTreeSet::from_iter(problem.as_ref().and_then(|it| it.blocker.clone()));
+        Some((state, blocker)).filter(|it| badge.get().is_none_or(|(label, _)| label != it.0))
     });
     let detail = Memo::new(move |_| {
         Some(text::queue_row_detail(
@@ -208,7 +239,6 @@ fn state(QueueRow { queue, problem, .. }: QueueRow) -> AnyView {
             problem.read().as_ref(),
         ))
     });
-
     let detail = move || {
         let text::QueueRowDetail {
             before,
@@ -218,41 +248,34 @@ fn state(QueueRow { queue, problem, .. }: QueueRow) -> AnyView {
         let time = elapsed.map(|_| duration(move || elapsed, || Level::Ok));
         Some(view! { {before} {time} {after} })
     };
+
     let as_of = Memo::new(move |_| queue.read().as_ref()?.as_of);
     let age = move || {
         Some(view! { <span class="as-of">"As of " {short_time(as_of.get()?)} " · "</span> })
     };
-
-    view! {
-        <span class="state-name">{dynamic(move || label.get())}</span>
-        <span class="state-note">{dynamic(age)} {dynamic(detail)}</span>
-    }
-    .into_any()
-}
-
-/// Renders the trend of a queue's depth, with a band over the time of its open problem. A click on
-/// it opens the row, not a past moment.
-fn trend(QueueRow { path, problem, .. }: QueueRow) -> AnyView {
-    let rewind = expect_context::<Rewind>();
-    // The CSS `inset` of the band is its distance from the top, right, bottom and left. Without a
-    // problem, the left distance is 100%, which hides the band.
-    let inset = move || {
-        let axis = rewind.axis();
-        let percent = |at| (axis.position(at) / CHART_WIDTH * 100.0).clamp(0.0, 100.0);
-        let began = problem.read().as_ref().and_then(|problem| problem.began);
-
-        let left = began.map_or(100.0, percent);
-        let right = 100.0 - rewind.moment().map_or(100.0, percent);
-        format!("0 {right:.1}% 0 {left:.1}%")
+    let present = move || {
+        view! {
+            <span class="cause">
+                {dynamic(move || state.get().map(|(state, blocker)| linked_names(&state, &blocker)))} " "
+                <span class="quiet cause-note">{dynamic(age)} {dynamic(detail)}</span>
+            </span>
+        }
     };
 
-    view! {
-        <div class="depth-strip" inert=true>
-            <span class="depth-band" style:inset=inset></span>
-            {depth_strip(path.get_value())}
-        </div>
-    }
-    .into_any()
+    view! { {dynamic(pill)} {cause_text(cause)} {when(move || cause.read().is_none(), present)} }
+        .into_any()
+}
+
+fn empty_in(row: QueueRow) -> AnyView {
+    let outlook =
+        Memo::new(move |_| Outlook::of(row.current().as_ref(), row.queue.read().as_ref()?));
+    let is_growing = move || outlook.get() == Some(Outlook::Growing);
+    let text = move || {
+        outlook
+            .get()
+            .map_or_else(|| UNKNOWN.to_owned(), Outlook::cell)
+    };
+    view! { <span class:warn=is_growing>{text}</span> }.into_any()
 }
 
 /// Renders how long the oldest item has waited. Items that are not due yet don't count as waiting.
@@ -278,8 +301,4 @@ fn out_rate(queue: Row<Queue>) -> AnyView {
     let rate = text_of(queue, |queue| text::items_per_minute(queue.out_rate));
 
     view! { <span class:quiet=is_stalled title=hint>{rate}</span> }.into_any()
-}
-
-pub(crate) fn find_queue(queues: &[Queue], path: &ZnodePath) -> Option<Queue> {
-    queues.iter().find(|queue| queue.path == *path).cloned()
 }

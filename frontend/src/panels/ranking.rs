@@ -1,17 +1,21 @@
-//! The parts of a ranked lock's row that the list of locks and the Overview share.
+//! The parts of a ranked row that the lists of locks and of queues and the Overview share.
+
+use std::collections::BTreeSet;
 
 use leptos::prelude::*;
 use zooscope_protocol::fact::wait_cause::WaitCauseCode;
+use zooscope_protocol::history::backlog::RankedQueue;
 use zooscope_protocol::history::contention::{ContentionProfile, MAY_BE_ELECTION};
 use zooscope_protocol::stream::view::LockList;
 use zooscope_protocol::{Lock, LockFamily, Timestamp, View, ZnodePath};
 
-use crate::components::dynamic;
-use crate::format::{escape_invisible, or_unknown};
+use crate::components::{dynamic, linked_names, time_shapes};
+use crate::format::or_unknown;
 use crate::lists::{LockLine, Ranking};
 use crate::panels::profile::Profile;
 use crate::state::{Clock, ClusterState, ViewHandle, use_view, views};
 use crate::text;
+use crate::timeline::{bar_axis, coarse_averages};
 
 /// Returns the name and the total waiting time of each ranked lock and family. A possible election
 /// has no weight, because its waiting is part of no total.
@@ -72,7 +76,7 @@ impl ChosenLocks {
     pub(crate) fn follow(paths: impl Fn() -> Vec<ZnodePath> + Send + Sync + 'static) -> Self {
         let view = use_view(move || {
             let mut paths = paths();
-            paths.truncate(View::MAX_CHOSEN_LOCKS);
+            paths.truncate(View::MAX_CHOSEN);
 
             // The paths are sorted, so that a new order of the same locks needs no new
             // subscription.
@@ -153,9 +157,13 @@ pub(crate) fn share_of(profile: Profile, path: &ZnodePath, shows_waiters: bool) 
 /// Renders a percentage with a bar. The bar takes its colour from the CSS variable `--series` of
 /// its row.
 pub(crate) fn share_bar(share: impl Fn() -> Option<f64> + Send + Sync + 'static) -> AnyView {
-    // The pair holds the text of the share and the width of its bar in percent.
-    let percent =
-        Memo::new(move |_| share().map(|share| (text::share(share), (share * 100.0).round())));
+    labelled_bar(Memo::new(move |_| {
+        share().map(|share| (text::share(share), (share * 100.0).round()))
+    }))
+}
+
+/// Renders a text with a bar. `percent` holds that text, and the width of the bar in percent.
+pub(crate) fn labelled_bar(percent: Memo<Option<(String, f64)>>) -> AnyView {
     let width = move || format!("{}%", percent.get().map_or(0.0, |it| it.1));
     let is_none = move || percent.read().as_ref().is_none_or(|it| it.0 == "0%");
 
@@ -168,10 +176,27 @@ pub(crate) fn share_bar(share: impl Fn() -> Option<f64> + Send + Sync + 'static)
     .into_any()
 }
 
-/// The main cause of a ranked lock's waiting, with further notes about it.
+/// Renders a small chart of a row's waiting. `bars` has the waiting time in each bar of the
+/// profile's chart, and the scale reaches at least `min_top`.
+pub(crate) fn trend_spark(profile: Profile, bars: Memo<Option<Vec<u64>>>, min_top: f64) -> AnyView {
+    let shapes = Memo::new(move |_| {
+        let shapes = profile.with_chart(|chart| {
+            let steps = coarse_averages(chart, bars.read().as_ref()?);
+            let top = steps.highest().filter(|it| *it > 0.0)?.max(min_top);
+            let paths = steps.paths(bar_axis(chart), top);
+            Some(vec![("area", paths.area), ("line", paths.line)])
+        });
+        shapes.unwrap_or_default()
+    });
+    view! { <span class="spark">{time_shapes(Vec::new, move || shapes.get(), Vec::new)}</span> }
+        .into_any()
+}
+
+/// The main cause of the waiting at a ranked lock or queue, with further notes about it.
 #[derive(Clone, PartialEq)]
 pub(crate) struct Cause {
     headline: String,
+    blamed_clients: BTreeSet<String>,
     is_notable: bool,
     note: Option<String>,
 }
@@ -190,6 +215,7 @@ impl Cause {
         if row.may_be_election {
             return Some(Self {
                 headline: MAY_BE_ELECTION.to_owned(),
+                blamed_clients: BTreeSet::new(),
                 is_notable: true,
                 note: gave_up,
             });
@@ -197,18 +223,32 @@ impl Cause {
         let Some(explanation) = row.explanation else {
             return gave_up.map(|headline| Self {
                 headline,
+                blamed_clients: BTreeSet::new(),
                 is_notable: true,
                 note: None,
             });
         };
 
         let times = profile.times()?;
-        let period = (explanation.change.as_ref()).map(|change| times.of_change(change));
+        let period = (explanation.change.as_ref())
+            .map(|change| times.of_change((change.since, change.until)));
         let notes = Vec::from_iter(period.into_iter().chain(gave_up));
         Some(Self {
             is_notable: explanation.main_code() != Some(WaitCauseCode::Even),
-            headline: escape_invisible(&explanation.headline),
+            headline: explanation.headline,
+            blamed_clients: explanation.blamed_clients,
             note: (!notes.is_empty()).then(|| notes.join(", ")),
+        })
+    }
+
+    /// Returns the cause for a ranked queue, if it has one. Reactive.
+    pub(crate) fn of_queue(profile: Profile, queue: &RankedQueue) -> Option<Self> {
+        let (explanation, times) = (queue.explanation.clone()?, profile.times()?);
+        Some(Self {
+            headline: explanation.headline,
+            blamed_clients: explanation.blamed_consumers,
+            is_notable: true,
+            note: (explanation.change).map(|it| times.of_change((it.since, it.until))),
         })
     }
 }
@@ -219,8 +259,8 @@ pub(crate) fn cause_text(cause: Memo<Option<Cause>>) -> AnyView {
         let title = Vec::from_iter([&cause.headline].into_iter().chain(&cause.note).cloned());
 
         Some(view! {
-            <span class="cause" title=title.join(", ") data-testid="cause">
-                <span class:quiet=!cause.is_notable>{cause.headline}</span> " "
+            <span class="cause" title=text::plain(&title.join(", ")) data-testid="cause">
+                <span class:quiet=!cause.is_notable>{linked_names(&cause.headline, &cause.blamed_clients)}</span> " "
                 <span class="quiet cause-note">{cause.note}</span>
             </span>
         })

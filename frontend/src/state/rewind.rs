@@ -20,11 +20,12 @@ use zooscope_protocol::history::{
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::api::ApiError;
-use crate::router::{MOMENT, Page, Router, SPAN, UrlOption, ZOOM};
+use crate::router::{MOMENT, Page, Router, SELECTED, SPAN, UrlOption, ZOOM};
 use crate::state::fetch::is_loading;
 use crate::state::{Clock, Fetch, Toasts, use_fetch};
 use crate::timeline::{
-    DAY_MS, HOUR_MS, TimeRange, acquisition_rate_at, average_waiters, gap_sides, map_axis,
+    DAY_MS, HOUR_MS, Selection, TimeRange, acquisition_rate_at, average_waiters, gap_sides,
+    map_axis,
 };
 use crate::{api, text};
 
@@ -247,6 +248,8 @@ pub(crate) struct Rewind {
     pub(crate) recent: Memo<Timestamp>,
     /// The part of the time axis that the user has zoomed to.
     pub(crate) zoom: Memo<Option<TimeRange>>,
+    /// The time that the user has selected. A zoom takes its place while there is one.
+    pub(crate) selection: Memo<Option<Selection>>,
     /// The time under the pointer or the keyboard's cursor. All charts of the page show it.
     pub(crate) pointed: RwSignal<Option<Timestamp>>,
     /// The grouping of the map's rows.
@@ -284,7 +287,6 @@ impl Rewind {
                     | Page::Lock(_)
                     | Page::Problem(_)
                     | Page::Incident(_)
-                    | Page::Queues
                     | Page::Queue(_)
                     | Page::Problems
                     | Page::Ensemble
@@ -328,6 +330,9 @@ impl Rewind {
             range,
             recent,
             zoom,
+            selection: Memo::new(move |_| {
+                Selection::from_url(&router.query(SELECTED)).filter(|_| zoom.read().is_none())
+            }),
             pointed: RwSignal::new(None),
             by,
             most_waiters: Memo::new(move |_| {

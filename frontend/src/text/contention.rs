@@ -3,7 +3,7 @@
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::fact::cause::format_factor;
 use zooscope_protocol::fact::wait_cause::WaitCauseCode;
-use zooscope_protocol::history::contention::{TurnFigures, WaitChange, WaitExplanation};
+use zooscope_protocol::history::contention::{TurnFigures, WaitExplanation};
 
 use super::{capitalized, chart_span};
 use crate::format::{format_average, format_timestamp};
@@ -16,38 +16,47 @@ pub const PARTIAL_SUMS: &str =
     "Some turns are missing, because they were summed up with those of other locks to save space.";
 pub const POSSIBLE_STANDBYS: &str =
     "Waiters at locks that may be elections are not counted, because they may be standbys.";
+pub const UNNAMED_CLIENTS: &str =
+    "Clients without a name are counted under their host. An identifier would tell them apart.";
 pub const UNSEEN_WAITERS: &str =
     "Waits at a lock of one znode cannot be seen, and are not included.";
 
-/// The smallest factor that is reported as a change. A smaller change of an average is mostly
+/// The smallest factor that stands out as a change. A smaller change of an average is mostly
 /// chance.
 const MIN_FACTOR: f64 = 1.3;
 
-/// Formats times as briefly as a chart of `range` allows.
+/// The period of some figures. It formats times as briefly as that period allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChartTimes {
+    /// The selected time, or else all of the chart.
     pub range: TimeRange,
-    /// Whether the range ends in the present.
+    /// Whether `range` ends in the present.
     pub is_present: bool,
+    /// The time until which a change was followed. `None` for the present.
+    pub followed_until: Option<Timestamp>,
+    pub now: Timestamp,
     pub offset_minutes: i64,
 }
 
 impl ChartTimes {
     pub fn time(self, at: Timestamp) -> String {
-        // The ranges select characters of `2026-03-04 05:06:07`: `05:06:07` for a chart of under 15
-        // minutes, `05:06` for one of up to 27 hours, and otherwise `03-04 05:06`.
-        let part = match self.range.span_ms() {
-            ..900_000 => 11..19,
-            span if span <= DAY_MS + DAY_MS / 8 => 11..16,
-            _ => 5..16,
+        // The ranges select characters of `2026-03-04 05:06:07`. The date is shown if the period
+        // began more than 27 hours ago, and the seconds if it is shorter than 15 minutes.
+        let is_old = self.now.0 - self.range.from.0 > DAY_MS + DAY_MS / 8;
+        let start = if is_old { 5 } else { 11 };
+        let end = if self.range.span_ms() < 900_000 {
+            19
+        } else {
+            16
         };
+
         let time = format_timestamp(at.0, self.offset_minutes);
-        time.get(part).unwrap_or_default().to_owned()
+        time.get(start..end).unwrap_or_default().to_owned()
     }
 
     /// Describes a period as `since 14:40` or `from 14:40 to 14:46`.
     pub fn period(self, from: Timestamp, to: Option<Timestamp>) -> String {
-        match to.or((!self.is_present).then_some(self.range.to)) {
+        match to {
             Some(to) => format!("from {} to {}", self.time(from), self.time(to)),
             None => format!("since {}", self.time(from)),
         }
@@ -55,16 +64,22 @@ impl ChartTimes {
 
     /// Describes the period of a change. If it began before the chart, the times are as long as a
     /// chart that reaches back to it would need.
-    pub fn of_change(mut self, change: &WaitChange) -> String {
-        self.range.from = self.range.from.min(change.since);
-        self.period(change.since, change.until)
+    pub fn of_change(mut self, (since, until): (Timestamp, Option<Timestamp>)) -> String {
+        self.range.from = self.range.from.min(since);
+        self.period(since, until.or(self.followed_until))
+    }
+
+    /// Describes the part of a change that lies in the range.
+    pub fn within(self, (since, until): (Timestamp, Option<Timestamp>)) -> String {
+        let end = (!self.is_present).then_some(self.range.to);
+        self.period(since, until.into_iter().chain(end).min())
     }
 
     /// Describes the whole range as `in the last 12 min` or `from 14:00 to 15:00`.
     pub fn whole(self) -> String {
         match self.is_present {
             true => format!("in the last {}", chart_span(self.range.span_ms())),
-            false => self.period(self.range.from, None),
+            false => self.period(self.range.from, Some(self.range.to)),
         }
     }
 }
@@ -82,9 +97,14 @@ pub fn share(share: f64) -> String {
 /// Returns the factor of a change, such as `↑ 15×` or `↓ 2×`, and whether it is a rise. Returns
 /// `None` if the two values hardly differ.
 pub fn change(before: f64, after: f64) -> Option<(String, bool)> {
+    any_change(before, after).filter(|_| before.max(after) >= before.min(after) * MIN_FACTOR)
+}
+
+/// Like [`change`], but returns `None` only if the factor would be shown as 1.
+pub fn any_change(before: f64, after: f64) -> Option<(String, bool)> {
     let is_rise = after > before;
     let (low, high) = (before.min(after), before.max(after));
-    if high <= 0.0 || high < low * MIN_FACTOR {
+    if high <= 0.0 || high < low * 1.05 {
         return None;
     }
 
@@ -142,7 +162,7 @@ pub fn slow_sentences(
     times: ChartTimes,
 ) -> String {
     let start = match &explanation.change {
-        Some(change) => Some(capitalized(&times.of_change(change)) + ":"),
+        Some(change) => Some(capitalized(&times.of_change((change.since, change.until))) + ":"),
         None => waiting.map(|_| average_waiting(&times.whole(), waiting, None)),
     };
 
@@ -169,22 +189,33 @@ mod tests {
                 to: Timestamp(now),
             },
             is_present: true,
+            followed_until: None,
+            now: Timestamp(now),
             offset_minutes: 0,
         };
-        let period = |age_ms: i64| {
-            times.of_change(&WaitChange {
-                since: Timestamp(now - age_ms),
-                until: None,
-                before: TurnFigures::default(),
-                after: TurnFigures::default(),
-                clients: Vec::new(),
-            })
-        };
+        let period = |age_ms: i64| times.of_change((Timestamp(now - age_ms), None));
 
         assert_eq!(
             [60_000, 3_600_000, 48 * 3_600_000].map(period),
             ["since 23:59:00", "since 23:00", "since 01-02 00:00"]
         );
+
+        let a_week_later = ChartTimes {
+            is_present: false,
+            now: Timestamp(now + 7 * DAY_MS),
+            ..times
+        };
+        assert_eq!(
+            a_week_later.whole(),
+            "from 01-03 23:55:00 to 01-04 00:00:00"
+        );
+    }
+
+    #[test]
+    fn visible_difference_is_never_called_the_same() {
+        assert_eq!(change(0.69, 0.86), None);
+        assert_eq!(any_change(0.69, 0.86).unwrap().0, "↑\u{202f}1.2×");
+        assert_eq!(any_change(9.3, 9.4), None);
     }
 
     #[test]

@@ -20,9 +20,13 @@ pub struct QueueRowDetail {
 
 /// Returns the headline of the list in two parts. The first part is shown in the colour of the
 /// problem, and is empty if there is no problem.
-pub fn queues_headline(totals: &QueueTotals) -> (String, String) {
+pub fn queues_headline(totals: &QueueTotals, is_filtered: bool) -> (String, String) {
     if totals.with_problem == 0 {
-        return (String::new(), "No queue problems detected".to_owned());
+        let sentence = match is_filtered {
+            true => "No problems detected in the matching queues",
+            false => "No queue problems detected",
+        };
+        return (String::new(), sentence.to_owned());
     }
 
     let alike = totals.in_worst_state;
@@ -97,7 +101,12 @@ pub fn queue_row_detail(queue: &Queue, problem: Option<&ProblemRow>) -> QueueRow
         .map(|surplus| format!("Growing by {} a minute", items_per_minute(Some(surplus))));
     let known = fault
         .or(growth)
-        .or_else(|| queue.state_detail())
+        // The time until the queue is empty has a column of its own.
+        .or_else(|| {
+            queue
+                .state_detail()
+                .filter(|_| queue.empty_in_minutes.is_none())
+        })
         .or_else(|| queue.application.clone());
 
     QueueRowDetail {
@@ -142,12 +151,12 @@ mod tests {
     #[test]
     fn headline_names_the_worst_state_and_counts_the_rest() {
         let headline = |with_problem, state, in_worst_state| {
-            let (subject, rest) = queues_headline(&QueueTotals {
+            let totals = QueueTotals {
                 with_problem,
                 worst_state: state,
                 in_worst_state,
-                ..QueueTotals::default()
-            });
+            };
+            let (subject, rest) = queues_headline(&totals, false);
             format!("{subject}|{rest}")
         };
 

@@ -1,5 +1,7 @@
 //! Takes the lines and the distributions of a queue from its history of sums.
 
+use zooscope_protocol::history::backlog::{ConsumerWork, QueueWork};
+use zooscope_protocol::history::contention::WaitingChart;
 use zooscope_protocol::history::queue::{QueueDetailFigures, QueueHistory};
 
 use crate::timeline::Steps;
@@ -37,6 +39,26 @@ pub fn queue_steps(history: &QueueHistory, values: &[Option<f64>]) -> Steps {
 pub fn complete_details(history: &QueueHistory) -> Option<&QueueDetailFigures> {
     let details = history.figures.details.as_ref();
     details.filter(|details| details.recorded_ms >= history.figures.recorded_ms)
+}
+
+/// Returns for how much of each bar a consumer had an item, in percent. With several items at once,
+/// that is above 100.
+pub fn busy_percents(work: &QueueWork, consumer: &ConsumerWork) -> Vec<u64> {
+    let bars = consumer.busy_ms.iter().zip(&work.detailed_ms);
+    Vec::from_iter(bars.map(|(busy_ms, all_ms)| (100 * busy_ms).checked_div(*all_ms).unwrap_or(0)))
+}
+
+/// Returns the upper end of the scale of [`busy_percents`], which is a multiple of 100. A claim may
+/// outlast its item for a moment, so a little more than that is cut off.
+pub fn busy_top(work: &QueueWork) -> u64 {
+    let all = work.consumers.iter().flat_map(|it| busy_percents(work, it));
+    ((all.max().unwrap_or(0) + 50) / 100).max(1) * 100
+}
+
+/// Returns steps that have a value wherever the consumers are known.
+pub fn detailed_steps(chart: &WaitingChart, work: &QueueWork) -> Steps {
+    let known = work.detailed_ms.iter().map(|it| (*it > 0).then_some(1.0));
+    Steps::of_columns(chart.from, chart.bar_ms, &Vec::from_iter(known))
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Computes the bar chart of waiting clients, and parses the period that the user has selected in
-//! it.
+//! Computes the bar chart of waiting clients or items, and parses the period that the user has
+//! selected in it.
 //!
 //! Each bar covers the same length of time. A parameter named `millis` has the total waiting time
 //! in each bar. Dividing it by the bar's recorded time gives the average number of waiting clients.
@@ -10,7 +10,7 @@ use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::contention::WaitingChart;
 
 use crate::timeline::shapes::{HEIGHT, add_rectangle};
-use crate::timeline::{CHART_WIDTH, Shape, Steps, TimeRange, scale_top};
+use crate::timeline::{CHART_WIDTH, HOUR_MS, Shape, Steps, TimeRange, scale_top};
 
 /// The share of a bar's width that stays free on each side.
 const BAR_MARGIN: f64 = 0.08;
@@ -19,41 +19,65 @@ const BAR_MARGIN: f64 = 0.08;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Layer {
     pub name: String,
+    /// Whether `name` is that of a client.
+    pub is_client: bool,
     pub class: &'static str,
     /// The waiting time in each bar, in milliseconds.
     pub millis: Vec<u64>,
 }
 
-/// A selected part of the time axis. A selection without an end grows as time passes.
+/// A selected time, with the axis of the chart in which it was selected. The axis decides the width
+/// of the bars and the time for comparison, so a link gives the same answer only if it has both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Selection {
-    pub from: Timestamp,
-    pub to: Option<Timestamp>,
+    pub range: TimeRange,
+    pub axis: TimeRange,
 }
 
 impl Selection {
-    /// Reads `FROM-TO` or `FROM-`, in milliseconds since 1970.
-    pub fn from_url(text: &str) -> Option<Self> {
-        let (from, to) = text.split_once('-')?;
-        // Parsing the time as a range reuses the check that it is a plausible date.
-        let moment = |text: &str| {
-            let range = TimeRange::from_url(&format!("{text}-{text}"))?;
-            Some(range.to)
-        };
+    /// Selects a time on an axis of at least an hour. The axis goes on a little after that time,
+    /// which shows whether a change has ended.
+    pub fn of(range: TimeRange) -> Self {
+        const MARGIN_MS: i64 = HOUR_MS / 6;
 
-        Some(Self {
-            from: moment(from)?,
-            to: match to {
-                "" => None,
-                to => Some(moment(to)?),
+        let span_ms = HOUR_MS.max(2 * range.span_ms() + MARGIN_MS);
+        let axis = TimeRange::ending_at(Timestamp(range.to.0 + MARGIN_MS), span_ms);
+        Self { range, axis }
+    }
+
+    /// Reads `RANGE_AXIS` or only `RANGE`, each as [`TimeRange::to_url`] writes it.
+    pub fn from_url(text: &str) -> Option<Self> {
+        Some(match text.split_once('_') {
+            Some((range, axis)) => Self {
+                range: TimeRange::from_url(range)?,
+                axis: TimeRange::from_url(axis)?,
             },
+            None => Self::of(TimeRange::from_url(text)?),
         })
     }
 
     pub fn to_url(self) -> String {
-        let to = self.to.map(|to| to.0.to_string());
-        format!("{}-{}", self.from.0, to.unwrap_or_default())
+        format!("{}_{}", self.range.to_url(), self.axis.to_url())
     }
+}
+
+/// Widens a time to the bars that it touches. A selection is at least two seconds long, so it takes
+/// two bars of one second.
+pub fn whole_bars(chart: &WaitingChart, range: TimeRange) -> TimeRange {
+    let bar = |at: Timestamp| bar_at(chart, at.max(chart.from)).unwrap_or(chart.total.len());
+    TimeRange::between(
+        bar_start(chart, bar(range.from)),
+        bar_start(chart, bar(Timestamp(range.to.0 - 1)) + 1),
+    )
+}
+
+/// Returns the time that the selected bars cover, if there are any.
+pub fn selected_bars(chart: &WaitingChart) -> Option<TimeRange> {
+    let (start, end) = chart.selected.filter(|(start, end)| start < end)?;
+    Some(TimeRange {
+        from: bar_start(chart, start),
+        to: bar_start(chart, end),
+    })
 }
 
 pub fn bar_start(chart: &WaitingChart, bar: usize) -> Timestamp {
@@ -108,6 +132,22 @@ pub fn coarse_averages(chart: &WaitingChart, millis: &[u64]) -> Steps {
 
     let from = Timestamp(chart.from.0 - lead as i64 * chart.bar_ms as i64);
     Steps::of_columns(from, chart.bar_ms * BARS as u64, &Vec::from_iter(averages))
+}
+
+/// Returns the number of bars over which [`rates_per_minute`] averages.
+pub fn rate_window(chart: &WaitingChart) -> usize {
+    60_000_u64.div_ceil(chart.bar_ms.max(1)) as usize
+}
+
+/// Turns the `counts` of each bar into rates. Each is the average of the minute that ends with its
+/// bar, because a narrow bar has too few items.
+pub fn rates_per_minute(chart: &WaitingChart, counts: &[u64]) -> Steps {
+    let rates = (0..counts.len()).map(|bar| {
+        let window = (bar + 1).saturating_sub(rate_window(chart))..bar + 1;
+        average_in(chart, counts, bar..bar + 1)?;
+        Some(average_in(chart, counts, window)? * 60_000.0)
+    });
+    Steps::of_columns(chart.from, chart.bar_ms, &Vec::from_iter(rates))
 }
 
 /// Returns the upper end of the scale. It can be a fraction, because most locks have less than one
@@ -223,6 +263,7 @@ mod tests {
         let chart = chart();
         let layer = |millis| Layer {
             name: String::new(),
+            is_client: false,
             class: "",
             millis,
         };
@@ -236,11 +277,39 @@ mod tests {
 
     #[test]
     fn selection_is_read_from_a_url() {
-        for text in ["1772600400000-1772600460000", "1772600400000-"] {
-            assert_eq!(Selection::from_url(text).unwrap().to_url(), text);
-        }
-        for text in ["", "-", "5-", "1772600400000-x"] {
+        let short = Selection::from_url("1772600400000-1772600460000").unwrap();
+        assert_eq!(short.axis.span_ms(), HOUR_MS);
+        assert!(short.axis.contains(short.range.from) && short.axis.contains(short.range.to));
+        assert_eq!(Selection::from_url(&short.to_url()), Some(short));
+
+        for text in [
+            "",
+            "-",
+            "5-",
+            "1772600400000-x",
+            "1772600400000-1772600460000_",
+        ] {
             assert_eq!(Selection::from_url(text), None);
         }
+    }
+
+    #[test]
+    fn dragged_time_is_widened_to_its_bars() {
+        let widened = |from, to| {
+            let (from, to) = (Timestamp(from), Timestamp(to));
+            let range = whole_bars(&chart(), TimeRange { from, to });
+            (range.from.0, range.to.0)
+        };
+
+        assert_eq!(widened(1_500, 3_200), (1_000, 4_000));
+        assert_eq!(widened(1_000, 3_000), (1_000, 3_000));
+        assert_eq!(widened(-500, 4_000), (0, 4_000));
+    }
+
+    #[test]
+    fn rates_are_smoothed_but_not_drawn_across_a_gap() {
+        let rates = rates_per_minute(&chart(), &[2, 0, 0, 3]);
+        let values = [0, 1_000, 2_000, 3_000].map(|at| rates.value_at(Timestamp(at)));
+        assert_eq!(values, [Some(120.0), None, Some(60.0), Some(120.0)]);
     }
 }

@@ -8,17 +8,19 @@ use zooscope_protocol::stream::view::LockList;
 use zooscope_protocol::tree::lock::LockSort;
 use zooscope_protocol::{LockFamily, ZnodePath};
 
-use super::explanation::{SlowStory, slow_answer};
 use super::rows::{pattern_text, table_view};
 use super::summed_durations::profile_durations;
 use super::table::{LockTable, SORTS, TableScope};
-use super::waiting::{bar_note, comparison, ranked_layers, waiting_chart, waiting_notes};
+use super::waiting::{lock_figures, ranked_layers, waiting_notes};
 use crate::components::{
     DetailState, FilterField, Icon, absence_state, dynamic, error_state, footnote, icon,
     loading_state, option_control, settings_button, span_control, text_of, when,
 };
+use crate::panels::comparison::comparison;
+use crate::panels::explanation::{SlowStory, advice_note, slow_answer};
 use crate::panels::list::{Row, use_list};
 use crate::panels::profile::{Profile, ProfileChoice};
+use crate::panels::waiting::{Drag, bar_note, selection_note, waiting_chart};
 use crate::router::{Page, Router};
 use crate::state::{CONTENTION_ROWS, ClusterState, views};
 use crate::text;
@@ -81,6 +83,7 @@ pub(crate) fn family_page(pattern: String) -> AnyView {
                 <span class="mark">{icon(Icon::FAMILY)}</span>
                 <h1 class="mono">{pattern_text(&pattern)}</h1>
                 <span class="spacer"></span>
+                {selection_note(profile)}
                 {settings_button(&pattern)}
                 {when(move || !router.is_rewound(), span_control)}
             </header>
@@ -116,7 +119,8 @@ fn family_body(family: Row<LockFamily>, table: LockTable) -> AnyView {
                 <span class="spacer"></span>
                 {option_control("Colours", "by", &CONTENTION_ROWS)}
             </header>
-            <div class="waiting-body with-side">{waiting_chart(profile, layers, None)} {comparison(profile)}</div>
+            <div class="waiting-body with-side">{waiting_chart(profile, "Waiting clients", layers, Drag::Zooms, None)} {comparison(profile, lock_figures)}</div>
+            {advice_note(profile, story)}
             {waiting_notes(profile)}
         </section>
         <header class="members-head">

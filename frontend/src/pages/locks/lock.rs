@@ -11,33 +11,28 @@ use zooscope_protocol::cluster::ensemble::UnknownWatches;
 use zooscope_protocol::finding::holds::HoldDoubt;
 use zooscope_protocol::tree::lock::KindEvidence;
 use zooscope_protocol::tree::recipe::DeclaredKind;
-use zooscope_protocol::{Confidence, Finding, FindingScope, Lock, LockKind, ZnodePath};
+use zooscope_protocol::{
+    Confidence, Finding, FindingCode, FindingScope, Lock, LockKind, ZnodePath,
+};
 
 use crate::components::{
     DetailState, Icon, SettingStart, absence_state, blind_spots, button, command_line_copies,
     detection_note, dynamic, error_state, footnote, guess_buttons, limit_note, loading_state,
     protection_note, section, setting_button, team_note, unless_lock_left_out, when,
 };
-use crate::pages::locks::explanation::SlowStory;
 use crate::pages::locks::summed_durations::{profile_durations, thinned_durations};
 use crate::panels::cells::watcher_row;
-use crate::panels::lanes::{LOCK_SPANS, LanesOptions, LockState, lanes_panel};
+use crate::panels::explanation::{ChosenTime, MIN_SUMMED, SlowStory};
+use crate::panels::lanes::{LanesOptions, LockState, lanes_panel};
 use crate::panels::problem::parts::ProblemMemo;
 use crate::panels::problem::subject::use_own_problem;
 use crate::panels::problem::tools::problem_tools;
 use crate::panels::profile::{Period, Profile, ProfileChoice};
+use crate::panels::waiting::selection_note;
 use crate::panels::{events, remedies};
-use crate::router::{LOCK_SPAN, Router, SPAN};
-use crate::state::{CHART_SPANS, Rewind};
 use crate::text;
-use crate::timeline::{HOUR_MS, TimeRange, is_long_hold, is_long_wait};
+use crate::timeline::{is_long_hold, is_long_wait};
 
-/// The timeline has two forms. Up to this time span it always shows single *turns*, each of which
-/// is one client's wait and hold. Over a longer span it may show the summed waiting time instead.
-const MAX_NARROW_SPAN_MS: i64 = HOUR_MS / 6;
-/// With fewer turns than this, the timeline never shows sums, because the turns can be told apart
-/// in any range.
-const MIN_SUMMED_TURNS: u64 = 100;
 const MAX_CLIENTS: u32 = 13;
 
 /// Why the lock is slow, and how the page shows that.
@@ -58,25 +53,11 @@ struct Slowness {
 
 impl Slowness {
     fn follow(state: LockState, path: ZnodePath) -> Self {
-        let router = expect_context::<Router>();
-        let rewind = expect_context::<Rewind>();
-        let span = Memo::new(move |_| router.option(LOCK_SPAN, &LOCK_SPANS));
+        let time = ChosenTime::of_page();
 
+        // In a thinned period the profile also supplies the distributions.
         let is_thinned = Memo::new(move |_| !state.recording.thinned.read().is_empty());
-
-        // The profile supplies the explanation of the slowness. It ignores a zoom to a short span,
-        // so that the explanation stays while the user looks at single turns. In a thinned period
-        // it follows every zoom, because it supplies the distributions there.
-        let period = Memo::new(move |_| {
-            let zoom = rewind
-                .zoom
-                .get()
-                .filter(|it| it.span_ms() > MAX_NARROW_SPAN_MS || is_thinned.get());
-            let span = span
-                .get()
-                .unwrap_or_else(|| router.option(SPAN, &CHART_SPANS));
-            zoom.map_or(Period::Last(span.max(HOUR_MS)), Period::Fixed)
-        });
+        let period = Memo::new(move |_| time.period(is_thinned.get()));
         let profile = Profile::follow(move || {
             state.has_holds().then(|| ProfileChoice {
                 path: Some(path.clone()),
@@ -89,23 +70,17 @@ impl Slowness {
         let is_stuck = Memo::new(move |_| head::is_stuck(state));
         let any_story = SlowStory::follow(profile);
         let story = Memo::new(move |_| any_story.get().filter(|_| !is_stuck.get()));
-        // A stuck lock always shows single turns. If the user has chosen a span or a zoom, sums are
-        // shown only over a long span, and only for a lock that is slow or has many turns. Without
-        // such a choice, they are shown for a slow lock.
+        // A stuck lock always shows single turns, and so does one whose waiters cannot be summed.
         let is_wide = Memo::new(move |_| {
-            let has_many_turns = profile.with(|profile| {
+            let requests = profile.with(|profile| {
                 let is_seen = profile.figures.waiting.is_some() && !profile.may_be_election;
-                Some(is_seen && profile.figures.requests >= Some(MIN_SUMMED_TURNS))
+                is_seen.then(|| profile.figures.requests.unwrap_or(0))
             });
             let is_slow = story.read().is_some();
 
-            match rewind.zoom.get().map(TimeRange::span_ms).or(span.get()) {
-                _ if is_stuck.get() => false,
-                Some(span) => {
-                    span > MAX_NARROW_SPAN_MS && (is_slow || has_many_turns == Some(true))
-                }
-                None => is_slow,
-            }
+            !is_stuck.get()
+                && (is_slow || requests.is_some())
+                && time.shows_sums(is_slow, requests >= Some(MIN_SUMMED))
         });
 
         Self {
@@ -153,8 +128,9 @@ pub(crate) fn lock_page(path: String) -> AnyView {
         <section class="page scrolls lock-page" aria-label=path.to_string() data-testid="lock-page">
             {head::breadcrumb(state, &path, own_problem)}
             <div class="body">
+                {selection_note(slowness.profile)}
                 {dynamic(top)}
-                {warnings(state, &path)}
+                {warnings(state, slowness, &path)}
                 {when(has_panels, move || panels(state, slowness, &own_path, own_problem))}
                 {when(move || !has_panels(), move || problem_tools(own_problem))}
                 {background(state, &path)}
@@ -181,11 +157,6 @@ fn missing_lock(state: LockState, path: ZnodePath) -> AnyView {
         </div>
     }
     .into_any()
-}
-
-/// Whether the headline and the lanes already say what the finding says.
-fn is_in_picture(finding: &Finding) -> bool {
-    is_long_hold(finding) || is_long_wait(finding)
 }
 
 /// Renders the reason why the lock may really be another recipe, with buttons to answer. It renders
@@ -231,8 +202,15 @@ fn kind_question(state: LockState, path: ZnodePath) -> AnyView {
 }
 
 /// Renders the warnings that the operator must read before acting, other than the headline.
-fn warnings(state: LockState, path: &ZnodePath) -> AnyView {
+fn warnings(state: LockState, slowness: Slowness, path: &ZnodePath) -> AnyView {
     let lock = state.lock;
+
+    // The sums have their own share of attempts that give up, which is that of another period.
+    let is_in_picture = move |finding: &Finding| {
+        let is_explained = slowness.is_wide.get() && slowness.story.read().is_some();
+        let is_overload = finding.code() == FindingCode::Overloaded;
+        is_long_hold(finding) || is_long_wait(finding) || is_overload && is_explained
+    };
 
     let note = Memo::new(move |_| {
         let lock = lock.read();

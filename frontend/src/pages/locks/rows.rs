@@ -6,23 +6,24 @@ use zooscope_protocol::tree::lock::LockSort;
 use zooscope_protocol::{Lock, LockFamily, ZnodePath};
 
 use super::table::{LockTable, OPEN_FAMILY, SORTS, TableScope, group_key};
-use super::waiting::change_mark;
 use crate::components::{
     Icon, Lines, ListState, RELEASE, absence_note, dynamic, highlighted, icon, latest, level_class,
     level_mark, loading_state, lock_level, lock_mute_pill, no_matches, nothing_detected, path_text,
-    release_lock, rows_box, text_of, time_shapes, when,
+    release_lock, rows_box, text_of, when,
 };
 use crate::format::{Level, UNKNOWN, format_number, or_unknown, recipe_title, visible_name};
 use crate::lists::{LockGroup, LockLine, OTHERS_CLASS};
 use crate::panels::cells::{holder_names, longest_wait, time_held, waiter_text};
+use crate::panels::comparison::change_mark;
 use crate::panels::list::{
-    ListData, Row, RowCount, Table, grid, row_attributes, sortable_title, truncated_note, wide_row,
+    ListData, Row, RowCount, Table, fold_button, grid, row_attributes, sortable_title,
+    truncated_note, wide_row,
 };
-use crate::panels::ranking::{Cause, cause_text, share_bar, share_of};
+use crate::panels::ranking::{Cause, cause_text, share_bar, share_of, trend_spark};
 use crate::router::{Page, Router};
 use crate::state::ClusterState;
 use crate::text;
-use crate::timeline::{bar_axis, before_and_selected, coarse_averages};
+use crate::timeline::before_and_selected;
 
 /// Renders the table of locks, or the reason why it has no rows.
 pub(super) fn table_view(table: LockTable) -> AnyView {
@@ -124,17 +125,16 @@ fn recorded_cells(
 ) -> AnyView {
     let profile = table.profile;
 
-    let shapes = Memo::new(move |_| {
-        let shapes = profile.with_chart(|chart| {
-            let bars = chart
-                .locks
-                .iter()
-                .find(|it| it.name == path.read_value().as_str())?;
-            let steps = coarse_averages(chart, &bars.millis);
-            let paths = steps.paths(bar_axis(chart), steps.highest().filter(|it| *it > 0.0)?);
-            Some(vec![("area", paths.area), ("line", paths.line)])
-        });
-        shapes.unwrap_or_default()
+    let bars = Memo::new(move |_| {
+        profile.with_chart(|chart| {
+            let mut locks = chart.locks.iter();
+            Some(
+                locks
+                    .find(|it| it.name == path.read_value().as_str())?
+                    .millis
+                    .clone(),
+            )
+        })
     });
     // These are the average numbers of waiters before and after, which the mark beside the trend
     // compares. If a period is selected, it is compared with the time before it. Otherwise the
@@ -142,11 +142,7 @@ fn recorded_cells(
     let averages = Memo::new(move |_| {
         let selected = profile.with_chart(|chart| {
             chart.selected?;
-            let bars = chart
-                .locks
-                .iter()
-                .find(|it| it.name == path.read_value().as_str());
-            Some(bars.and_then(|bars| before_and_selected(chart, &bars.millis)))
+            Some((bars.read().as_ref()).and_then(|bars| before_and_selected(chart, bars)))
         });
         selected.unwrap_or_else(|| {
             let change = profile.row(&path.read_value())?.explanation?.change?;
@@ -165,7 +161,7 @@ fn recorded_cells(
     view! {
         <span class="c-share" role="gridcell">{share_bar(move || share_of(profile, &path.read_value(), shows_waiters.get()))}</span>
         <span class="c-trend" role="gridcell">
-            <span class="spark">{time_shapes(Vec::new, move || shapes.get(), Vec::new)}</span> {dynamic(change)}
+            {trend_spark(profile, bars, 0.0)} {dynamic(change)}
         </span>
         <span class="c-busy right num" class:quiet=move || busy.get().is_none() role="gridcell">{move || or_unknown(busy.get().map(text::share))}</span>
     }
@@ -411,7 +407,7 @@ fn other_members_row(table: LockTable, pattern: ZnodePath, index: Signal<usize>)
 fn heading_row(table: LockTable, group: LockGroup, index: Signal<usize>) -> AnyView {
     let router = expect_context::<Router>();
     let is_open = Memo::new(move |_| table.parts.read().open_groups.contains(&group));
-    let toggle = move |_| {
+    let toggle = move || {
         let next = if is_open.get_untracked() {
             "closed"
         } else {
@@ -455,17 +451,7 @@ fn heading_row(table: LockTable, group: LockGroup, index: Signal<usize>) -> AnyV
 
     let content = view! {
         <span class="group-title">
-            <button
-                type="button"
-                class="fold"
-                data-testid=format!("fold-{}", group_key(group))
-                aria-expanded=move || is_open.get().to_string()
-                on:click=toggle
-            >
-                {icon(Icon::CHEVRON)}
-                <span class="strong">{title}</span>
-                <span class="quiet num">{size}</span>
-            </button>
+            {fold_button(group_key(group), is_open, Signal::derive(title), size, toggle)}
             {dynamic(leaders)}
         </span>
     };

@@ -70,7 +70,11 @@ fn use_durations(profile: Profile) -> Memo<Option<Durations>> {
     Memo::new(move |_| {
         let times = profile.times()?;
         let (period, now, before) = match change_of(profile) {
-            Some(change) => (times.of_change(&change), change.after, Some(change.before)),
+            Some(change) => (
+                times.of_change((change.since, change.until)),
+                change.after,
+                Some(change.before),
+            ),
             None => (
                 times.whole(),
                 profile.with(|it| Some(it.figures.clone()))?,

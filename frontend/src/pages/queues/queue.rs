@@ -1,6 +1,8 @@
-//! The page of one queue: its state, its timeline, its items, and the options.
+//! The page of one queue: its state or why it is slow, its timeline, its items, and the options.
 
 mod add_item;
+mod backlog;
+mod consumers;
 mod context;
 mod counts;
 mod head;
@@ -22,11 +24,12 @@ use zooscope_protocol::{
 
 use crate::components::{
     DetailState, FilterField, Icon, absence_state, detection_note, dynamic, error_state,
-    finding_list, guess_buttons, latest, limit_note, loading_state, local_seconds, protection_note,
-    tab_bar, team_note, unless_left_out, when,
+    finding_list, guess_buttons, latest, loading_state, local_seconds, protection_note, tab_bar,
+    team_note, unless_left_out, when,
 };
 use crate::format::format_number;
 use crate::pages::queues::queue::add_item::{put_button, put_dialog};
+use crate::pages::queues::queue::backlog::{Slowness, backlog_panel};
 use crate::pages::queues::queue::context::QueueContext;
 use crate::pages::queues::queue::items::ListPage;
 use crate::pages::queues::queue::menu::item_menu;
@@ -36,6 +39,7 @@ use crate::panels::problem::parts::ProblemMemo;
 use crate::panels::problem::subject::use_own_problem;
 use crate::panels::problem::tools::problem_tools;
 use crate::panels::queue_timeline::{QueuePicture, SampledQueue, timeline_panel};
+use crate::panels::waiting::selection_note;
 use crate::router::{Router, UrlOption};
 use crate::text;
 
@@ -57,6 +61,7 @@ static TABS: [UrlOption<Tab>; 3] = [
 #[derive(Clone, Copy)]
 struct Panels {
     picture: QueuePicture,
+    slowness: Slowness,
     context: QueueContext,
     /// The state of the dead-letter queue, or `None` if this queue has none that the user may see.
     dead_letters: Option<QueueContext>,
@@ -76,11 +81,12 @@ pub(crate) fn queue_page(path: String) -> AnyView {
     let own_problem = use_own_problem(FindingScope::Queue(znode.clone()));
     let sampled = SampledQueue::follow(znode, FIRST_ROWS);
     let picture = QueuePicture::follow(sampled, None);
+    let slowness = Slowness::follow(sampled);
 
     let detail = Memo::new(move |_| match *sampled.queue.read() {
-        _ if sampled.is_loading() => DetailState::Loading,
-        None => DetailState::Missing,
-        Some(_) => DetailState::Found,
+        _ if sampled.is_loading() || slowness.is_awaited.get() => DetailState::Loading,
+        None if slowness.story.read().is_none() => DetailState::Missing,
+        _ => DetailState::Found,
     });
     let top = move || match detail.get() {
         DetailState::Loading => loading_state(*sampled.view, 6),
@@ -89,24 +95,27 @@ pub(crate) fn queue_page(path: String) -> AnyView {
                 || absence_state(Icon::QUEUE, "No queue at this path", text::NO_QUEUE_BODY);
             untrack(|| unless_left_out(sampled.path.get_value(), absence))
         }
-        DetailState::Found => untrack(|| head::headline(picture, own_problem)),
+        DetailState::Found => untrack(|| head::headline(picture, slowness, own_problem)),
     };
-    let has_panels =
-        Memo::new(move |_| picture.has_past.get() && detail.get() != DetailState::Loading);
+    let has_panels = Memo::new(move |_| {
+        let has_past = picture.has_past.get() || slowness.story.read().is_some();
+        has_past && detail.get() != DetailState::Loading
+    });
 
     // The dead letters stay on the page if the queue is deleted.
     let directory = latest(move || sampled.inspect(|detail| detail.dead_letters.clone())?);
     let panels = move || {
         let directory = has_panels.get().then(|| directory.get())?;
         Some(untrack(|| {
-            Panels::new(picture, directory).view(own_problem)
+            Panels::new(picture, slowness, directory).view(own_problem)
         }))
     };
 
     view! {
         <section class="page scrolls lock-page queue-page" aria-label=path data-testid="queue-page">
-            {head::breadcrumb(picture, own_problem)}
+            {head::breadcrumb(picture, slowness, own_problem)}
             <div class="body">
+                {selection_note(slowness.profile)}
                 {dynamic(top)}
                 {warnings(sampled)}
                 {dynamic(panels)}
@@ -119,7 +128,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
 }
 
 impl Panels {
-    fn new(picture: QueuePicture, directory: Option<ZnodePath>) -> Self {
+    fn new(picture: QueuePicture, slowness: Slowness, directory: Option<ZnodePath>) -> Self {
         let router = expect_context::<Router>();
         let clock = picture.recording.clock;
 
@@ -151,6 +160,7 @@ impl Panels {
 
         Self {
             picture,
+            slowness,
             context: list_in(sampled, Tab::Items),
             dead_letters: letters.map(|letters| list_in(letters, Tab::DeadLetters)),
             is_shared,
@@ -169,6 +179,7 @@ impl Panels {
     fn view(self, problem: ProblemMemo) -> AnyView {
         let Self {
             picture,
+            slowness,
             context,
             dead_letters,
             is_consumed,
@@ -190,14 +201,19 @@ impl Panels {
             }))
         };
 
+        let timeline = move || match slowness.is_wide.get() {
+            true => untrack(|| backlog_panel(slowness)),
+            false => untrack(|| timeline_panel(picture, None, dead_letters.map(|it| it.sampled))),
+        };
+
         view! {
             <div class="queue-panels" class:with-item=move || open_item.read().is_some()>
-                {is_consumed.then(|| timeline_panel(picture, None, dead_letters.map(|context| context.sampled)))}
+                {is_consumed.then(|| dynamic(timeline))}
                 {problem_tools(problem)}
                 {self.tables()}
                 <div class="queue-side">
                     {dynamic(item)}
-                    {is_consumed.then(|| times::times_panel(picture))}
+                    {is_consumed.then(|| times::times_panel(picture, slowness))}
                     {is_consumed.then(|| options::options_panel(picture, context))}
                 </div>
             </div>
@@ -426,8 +442,6 @@ fn background(sampled: SampledQueue) -> AnyView {
 
     view! {
         {findings(sampled, |finding| !is_warning(finding))}
-        {limit_note("A claim", sampled.select(|detail| detail.queue.as_ref()?.claim_limit))}
-        {limit_note("A pause", sampled.select(|detail| detail.queue.as_ref()?.pause_limit))}
         {dynamic(move || explanation.get().map(detection_note))}
     }
     .into_any()

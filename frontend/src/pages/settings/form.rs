@@ -8,8 +8,9 @@ use zooscope_protocol::api::precondition::version_of;
 use zooscope_protocol::api::request::PathSettingRequest;
 use zooscope_protocol::api::settings::PathSetting;
 use zooscope_protocol::api::{RecipesBody, command};
-use zooscope_protocol::fact::limit::Limit;
-use zooscope_protocol::{Declaration, PathPattern, RefusalCode};
+use zooscope_protocol::fact::limit::{Limit, TimeLimit};
+use zooscope_protocol::stream::view::QueueList;
+use zooscope_protocol::{Declaration, PathPattern, Queue, RefusalCode, ZnodePath};
 
 use super::draft::Draft;
 use super::names::name_fields;
@@ -17,11 +18,11 @@ use crate::api::ApiError;
 use crate::browser::{find_element, is_touch_screen, set_focus};
 use crate::components::{
     Icon, PathField, SettingStart, Submission, button, cancel_button, dynamic, error_message,
-    form_footer, icon, prose, select_field, skeleton, when,
+    form_footer, icon, limit_note, prose, select_field, skeleton, when,
 };
 use crate::format::Level;
 use crate::router::Router;
-use crate::state::{CurrentUser, Fetch, ToastAction, Toasts, use_request};
+use crate::state::{CurrentUser, Fetch, ToastAction, Toasts, use_request, use_view, views};
 use crate::{api, text};
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
@@ -198,6 +199,12 @@ fn prefill(form: Form, start: &SettingStart) {
     if start.kind.is_some() {
         form.draft.kind.set(start.kind);
     }
+    if let Some(field) = &start.item_field {
+        let mut fields = Declaration::split_fields(&form.draft.item_fields.read());
+        fields.retain(|other| other != field);
+        fields.push(field.clone());
+        form.draft.item_fields.set(fields.join(", "));
+    }
     if let Some(limit) = start.proposes
         && let Some(proposal) = form.proposal(limit)
     {
@@ -213,7 +220,7 @@ fn fields(form: Form) -> AnyView {
         close,
         ..
     } = form;
-    let shows_names = RwSignal::new(draft.has_names());
+    let shows_names = RwSignal::new(draft.has_names() || !draft.item_fields.read().is_empty());
 
     let kind = move || {
         // The list of kinds begins with the simple ones. The others are offered only while the
@@ -293,12 +300,31 @@ fn fields(form: Form) -> AnyView {
                     <input type="text" placeholder=text::NOTE_HELP autocomplete="off" data-testid="setting-note" bind:value=draft.note/>
                 </label>
             </div>
+            {queue_limits(form)}
             {when(move || may_declare.get(), names)}
             <div role="alert" data-testid="setting-error">{submission.error_view()}</div>
             {form_footer(consequence(form), (removal, cancel_button(move || close.run(()))), main)}
         </form>
     }
     .into_any()
+}
+
+/// Renders the limits that apply now, and where they come from, if the path is that of a queue.
+fn queue_limits(form: Form) -> AnyView {
+    let view = use_view(move || {
+        let path = ZnodePath::parse(form.draft.path.read().trim()).ok()?;
+        let is_queue = form.facts.value(|facts| facts.activity.kind)??.is_queue();
+        is_queue.then_some(views::ChosenQueues { paths: vec![path] })
+    });
+    let limit = |read: fn(&Queue) -> Option<TimeLimit>| {
+        Memo::new(move |_| view.read_current(|list: &QueueList| read(list.rows.first()?))?)
+    };
+
+    (
+        limit_note("A claim", limit(|queue| queue.claim_limit)),
+        limit_note("A pause", limit(|queue| queue.pause_limit)),
+    )
+        .into_any()
 }
 
 fn family_link(form: Form) -> AnyView {

@@ -65,9 +65,9 @@ pub(crate) struct Recording {
 impl Recording {
     /// Follows the recording of `path`.
     ///
-    /// The range is the zoom if there is one, or else the `given` range, or else the span that the
-    /// user has chosen. `auto` computes the automatic range from the start of the recording, the
-    /// time of the last action, and the present.
+    /// The range is the zoom or the selected time, or else the `given` range, or else the span that
+    /// the user has chosen. `auto` computes the automatic range from the start of the recording,
+    /// the time of the last action, and the present.
     pub(crate) fn follow(
         path: &ZnodePath,
         given: Option<Signal<TimeRange>>,
@@ -158,7 +158,8 @@ pub(crate) fn range_control(has_spans: bool) -> AnyView {
     let control = move || match is_zoomed.get() {
         // While the page shows the past, the time bar has this button.
         true => rewind.moment().is_none().then(reset_zoom_button),
-        false => has_spans.then(|| option_control("Time axis", LOCK_SPAN, &LOCK_SPANS)),
+        false => (has_spans && rewind.selection.read().is_none())
+            .then(|| option_control("Time axis", LOCK_SPAN, &LOCK_SPANS)),
     };
     dynamic(control).into_any()
 }
@@ -222,7 +223,8 @@ fn follow_range(
 
     Memo::new(move |_| {
         let now = Timestamp(clock.now());
-        if let Some(zoom) = rewind.zoom.get().filter(|zoom| zoom.from < now) {
+        let selected = rewind.selection.get().map(|selection| selection.range);
+        if let Some(zoom) = (rewind.zoom.get().or(selected)).filter(|zoom| zoom.from < now) {
             return TimeRange::between(zoom.from, zoom.to.min(now));
         }
 

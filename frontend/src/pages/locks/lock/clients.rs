@@ -9,20 +9,20 @@ use zooscope_protocol::history::contention::{
 };
 
 use super::head::present_line;
-use crate::components::{dynamic, keyed_rows, latest, percent, text_of, time_shapes, when};
-use crate::format::{escape_invisible, format_latency, or_unknown};
+use crate::components::{client_link, keyed_rows, latest, text_of, time_shapes, when};
+use crate::format::{format_latency, or_unknown};
 use crate::lists::{OTHERS_CLASS, Ranking};
-use crate::pages::locks::explanation::SlowStory;
-use crate::pages::locks::waiting::{
-    bar_note, comparison, lacks_holders, waiting_chart, waiting_notes, with_others,
-};
+use crate::pages::locks::waiting::{lacks_holders, lock_figures, waiting_notes};
+use crate::panels::comparison::comparison;
+use crate::panels::explanation::{SlowStory, advice_note};
 use crate::panels::lanes::{LockState, range_control};
 use crate::panels::profile::Profile;
 use crate::panels::ranking::share_bar;
-use crate::router::{LOCK_SPAN, Page, Router, ZOOM};
+use crate::panels::waiting::{Drag, bar_note, change_line, waiting_chart, with_others};
+use crate::router::{LOCK_SPAN, Router, SELECTED, ZOOM};
 use crate::state::Rewind;
 use crate::text;
-use crate::timeline::{Layer, bar_axis, value_bars};
+use crate::timeline::{Layer, value_bars};
 
 const MAX_CLIENTS: usize = 12;
 const BLAMED_CLASS: &str = "series-blamed";
@@ -86,6 +86,7 @@ impl Holders {
                         .millis
                         .clone(),
                     name: name.clone(),
+                    is_client: true,
                 })
             });
             Some(with_others(chart, layers.collect(), rest, lacks_holders))
@@ -134,7 +135,9 @@ pub(super) fn clients_panel(
     let client_title = move || {
         let change = profile.with(|it| change_in_range(it).cloned());
         match change.zip(profile.times()) {
-            Some((change, times)) => format!("Client, {}", times.of_change(&change)),
+            Some((change, times)) => {
+                format!("Client, {}", times.of_change((change.since, change.until)))
+            }
             None => "Client".to_owned(),
         }
     };
@@ -165,7 +168,10 @@ pub(super) fn clients_panel(
         let count = profile.with(|it| clients(it).0.len().checked_sub(MAX_CLIENTS))?;
         (count > 0).then_some("Further clients are not listed.")
     };
-    let line_href = move || Some(router.route()?.with(ZOOM, "").with(LOCK_SPAN, "5m").href());
+    let line_href = move || {
+        let present = router.route()?.with(ZOOM, "").with(SELECTED, "");
+        Some(present.with(LOCK_SPAN, "5m").href())
+    };
 
     view! {
         <section class="panel waiting-panel" data-testid="wide-timeline">
@@ -176,7 +182,7 @@ pub(super) fn clients_panel(
                 <span class="quiet bar-note">"Zoom in to see each hold"</span>
                 {range_control(true)}
             </header>
-            <div class="waiting-body with-side">{waiting_chart(profile, layers, None)} {comparison(profile)}</div>
+            <div class="waiting-body with-side">{waiting_chart(profile, "Waiting clients", layers, Drag::Zooms, None)} {comparison(profile, lock_figures)}</div>
             {when(move || !holders.ranking.read().names.is_empty(), table)}
             <p class="waiting-foot soft">
                 <span class="quiet">{unlisted}</span>
@@ -184,6 +190,7 @@ pub(super) fn clients_panel(
                 {present_line(state)}
                 <a class="link" href=line_href data-testid="show-line">"Show the line"</a>
             </p>
+            {advice_note(profile, story)}
             {waiting_notes(profile)}
         </section>
     }
@@ -191,9 +198,8 @@ pub(super) fn clients_panel(
 }
 
 fn client_row(holders: Holders, name: String) -> AnyView {
-    let router = expect_context::<Router>();
     let profile = holders.profile;
-    let label = escape_invisible(&name);
+    let link = client_link(&name);
     let name = StoredValue::new(name);
 
     let own = latest(move || {
@@ -227,22 +233,11 @@ fn client_row(holders: Holders, name: String) -> AnyView {
         });
         Vec::from_iter(bars)
     };
-    let change_line = move || {
-        let since = profile.with(|it| Some(change_in_range(it)?.since))?;
-        let left = profile.with_chart(|chart| Some(bar_axis(chart).position(since)))?;
-        Some(view! { <span class="plot-line event" style:left=percent(left)></span> })
-    };
-    let href = move || {
-        router
-            .link(Page::Sessions)
-            .with("q", &name.read_value())
-            .href()
-    };
 
     view! {
         <tr class=move || holders.class_of(&name.read_value()) data-testid="client-row" data-client=name.get_value()>
-            <td class="c-holds"><div>{time_shapes(Vec::new, bars, Vec::new)} {dynamic(change_line)}</div></td>
-            <th scope="row" class="c-client"><a href=href title=label.clone()>{label.clone()}</a></th>
+            <td class="c-holds"><div>{time_shapes(Vec::new, bars, Vec::new)} {change_line(profile)}</div></td>
+            <th scope="row" class="c-client">{link}</th>
             <td class="c-hold right num">{text_of(own, |own| or_unknown(own.typical_hold_ms.map(format_latency)))}</td>
             <td class="c-caused">{share(|own, all| (!all.lacks_holders).then_some(own.caused_ms))}</td>
             <td class="c-suffered">{share(|own, _| Some(own.waited_ms))}</td>

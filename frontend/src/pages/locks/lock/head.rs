@@ -13,8 +13,8 @@ use crate::components::{
     settings_button, when,
 };
 use crate::format::{Level, format_duration_seconds, format_latency};
-use crate::pages::locks::explanation::{SlowStory, slow_answer};
 use crate::panels::cells::places_beside_name;
+use crate::panels::explanation::{SlowStory, slow_answer};
 use crate::panels::lanes::{LockState, session_fact};
 use crate::panels::problem::parts::ProblemMemo;
 use crate::panels::problem::subject::details_page;

@@ -1,15 +1,19 @@
 //! The counts of the items by a field, and the note on items that a filter or a count leaves out.
 
 use leptos::prelude::*;
+use zooscope_protocol::ZnodePath;
 use zooscope_protocol::tree::item_counts::{FieldCounts, UndecidedItems};
 
-use crate::components::{dynamic, guarded_button, keyed_rows, prose, when};
+use crate::components::{
+    SettingStart, dynamic, guarded_button, keyed_rows, prose, setting_button, when,
+};
 use crate::format::{escape_invisible, format_number};
 use crate::pages::queues::queue::search::{COUNT_KEY, FILTER_KEY, ItemSearch, filter_text};
 use crate::router::Router;
 
-/// Renders the choice of a field, and one chip for each of its most frequent values.
-pub(super) fn count_by(search: ItemSearch) -> AnyView {
+/// Renders the choice of a field, and one chip for each of its most frequent values. Counting only
+/// reads. With a `queue`, a button offers to save the field as its setting.
+pub(super) fn count_by(search: ItemSearch, queue: Option<ZnodePath>) -> AnyView {
     let router = expect_context::<Router>();
     let chosen = Memo::new(move |_| router.query(COUNT_KEY));
     let counts = Memo::new(move |_| search.counts());
@@ -53,10 +57,21 @@ pub(super) fn count_by(search: ItemSearch) -> AnyView {
             .collect::<Vec<_>>()
     };
 
+    let save = move || {
+        let start = SettingStart {
+            item_field: Some(Some(chosen.get()).filter(|field| !field.is_empty())?),
+            ..SettingStart::at(queue.as_ref()?)
+        };
+        Some(untrack(|| {
+            setting_button("save-field", "Use in explanations…", start)
+        }))
+    };
+
     view! {
         {when(move || fields.with(Vec::len) > 1, choice)}
         {keyed_rows(values, move |(value, term), _| value_chip(counts, &value, term))}
         {dynamic(move || counts.read().as_ref().map(other_chips))}
+        {dynamic(save)}
     }
     .into_any()
 }

@@ -1,5 +1,5 @@
-//! The top of a queue's page: where it is, its state as a sentence, and the item that causes its
-//! problem.
+//! The top of a queue's page: where it is, its state or why it is slow, and the item that causes
+//! its problem.
 
 use leptos::prelude::*;
 use zooscope_protocol::finding::summary::Phrase;
@@ -8,6 +8,7 @@ use zooscope_protocol::text::duration::{Bound, Elapsed, format_usual_claim};
 use zooscope_protocol::tree::queue::Claim;
 use zooscope_protocol::{FindingCode, QueueState, Timestamp};
 
+use super::backlog::Slowness;
 use crate::components::{
     Icon, LinkSubject, application_chip, configured_links, duration, dynamic, elapsed, icon,
     level_class, level_mark, mute_pill, path_links, prose, recipe_facts, settings_button,
@@ -15,6 +16,7 @@ use crate::components::{
 };
 use crate::format::{Level, member_name};
 use crate::panels::cells::places_beside_name;
+use crate::panels::explanation::{SlowStory, slow_answer};
 use crate::panels::lanes::session_fact;
 use crate::panels::problem::parts::{ProblemMemo, queue_fix};
 use crate::panels::problem::subject::details_page;
@@ -23,7 +25,11 @@ use crate::router::{Page, Router};
 use crate::state::ClusterState;
 use crate::text;
 
-pub(super) fn breadcrumb(picture: QueuePicture, own_problem: ProblemMemo) -> AnyView {
+pub(super) fn breadcrumb(
+    picture: QueuePicture,
+    slowness: Slowness,
+    own_problem: ProblemMemo,
+) -> AnyView {
     let router = expect_context::<Router>();
     let path = picture.sampled.path.with_value(ToString::to_string);
 
@@ -48,8 +54,8 @@ pub(super) fn breadcrumb(picture: QueuePicture, own_problem: ProblemMemo) -> Any
     let problem = Memo::new(move |_| own_problem.get().or_else(|| picture.problem.get()));
     let problem_href = move || Some(router.href(details_page(problem.read().as_ref()?)?));
     let state_pill = move || {
-        let label = state.get()?.label();
-        let level = Some(picture.level.get()).filter(|level| *level >= Level::Warn);
+        let (label, level) =
+            text::queue_badge(state.get()?, picture.level.get(), slowness.is_behind());
         Some(view! {
             <a class=format!("pill {}", level.map_or("", level_class)) href=problem_href>
                 {level.map(level_mark)} <span data-testid="queue-state">{label}</span>
@@ -76,7 +82,11 @@ pub(super) fn breadcrumb(picture: QueuePicture, own_problem: ProblemMemo) -> Any
     .into_any()
 }
 
-pub(super) fn headline(picture: QueuePicture, own_problem: ProblemMemo) -> AnyView {
+pub(super) fn headline(
+    picture: QueuePicture,
+    slowness: Slowness,
+    own_problem: ProblemMemo,
+) -> AnyView {
     let cluster = expect_context::<ClusterState>();
     let QueuePicture {
         sampled,
@@ -107,26 +117,81 @@ pub(super) fn headline(picture: QueuePicture, own_problem: ProblemMemo) -> AnyVi
         Some(view! { <span data-testid="queue-as-of">"Figures as of " <b>{time}</b></span> })
     };
 
+    let story = slowness.story;
+    let is_slow = Memo::new(move |_| story.read().is_some());
+    let present = move || {
+        view! {
+            <p class="lock-headline" data-testid="queue-headline">
+                {move || cluster.is_outdated().then_some("Last known state: ")}
+                {dynamic(sentence)}
+            </p>
+            <p class="lock-facts" data-testid="queue-facts">
+                {dynamic(age)}
+                {suspect_link(picture)}
+                {when(move || blocker.read().is_some(), move || claim_time(picture))}
+                {when(move || blocker.read().is_none(), move || state_facts(picture))}
+                {consumer_facts(stuck_claim)}
+            </p>
+        }
+    };
+    let emblem = move || {
+        let has_slowed = story
+            .read()
+            .as_ref()
+            .is_some_and(SlowStory::is_ongoing_change);
+        let least = if has_slowed || slowness.is_behind() {
+            Level::Warn
+        } else {
+            Level::Ok
+        };
+        format!("emblem level-{}", level_class(level.get().max(least)))
+    };
+
     view! {
         <div class="lock-head">
-            <span class=move || format!("emblem level-{}", level_class(level.get()))>{icon(Icon::QUEUE)}</span>
+            <span class=emblem>{icon(Icon::QUEUE)}</span>
             <div class="lock-answer">
-                <p class="lock-headline" data-testid="queue-headline">
-                    {move || cluster.is_outdated().then_some("Last known state: ")}
-                    {dynamic(sentence)}
-                </p>
-                <p class="lock-facts" data-testid="queue-facts">
-                    {dynamic(age)}
-                    {suspect_link(picture)}
-                    {when(move || blocker.read().is_some(), move || claim_time(picture))}
-                    {when(move || blocker.read().is_none(), move || state_facts(picture))}
-                    {consumer_facts(stuck_claim)}
-                </p>
+                {when(move || !is_slow.get(), present)}
+                {when(move || is_slow.get(), move || (slow_answer(story), backlog_facts(picture, slowness)))}
             </div>
             <div class="lock-action" class:urgent=is_urgent>{queue_fix(sampled.path.get_value(), own_problem)}</div>
         </div>
     }
     .into_any()
+}
+
+/// Renders what a slow queue has to work off, what it needs for that, and the limit that it
+/// exceeds.
+fn backlog_facts(picture: QueuePicture, slowness: Slowness) -> AnyView {
+    let profile = slowness.profile;
+    let facts = Memo::new(move |_| {
+        let queue = picture.sampled.queue.read();
+        let is_wanted = slowness.is_behind()
+            || profile.is_current() && profile.change().is_some_and(|(_, until)| until.is_none());
+        let facts = profile.with_queue(|ranked| Some(text::backlog_facts(ranked, queue.as_ref()?)));
+
+        let problem = picture.problem.read();
+        let over_limit = problem.as_ref().filter(|problem| {
+            matches!(
+                problem.finding.code(),
+                FindingCode::QueueTooDeep | FindingCode::ItemWaitsLong
+            )
+        });
+        let over_limit =
+            over_limit.map(|it| it.summary.text(Timestamp(picture.recording.clock.now())));
+        let facts = facts.filter(|_| is_wanted).into_iter().flatten();
+        Vec::from_iter(facts.chain(over_limit.as_deref().map(text::plain)))
+    });
+
+    let spans = move || {
+        Vec::from_iter(
+            facts
+                .get()
+                .into_iter()
+                .map(|fact| view! { <span>{fact}</span> }),
+        )
+    };
+    view! { <p class="lock-facts" data-testid="backlog-facts">{dynamic(spans)}</p> }.into_any()
 }
 
 /// Returns what a list of items above the limit does to the consumers, if that is the problem.

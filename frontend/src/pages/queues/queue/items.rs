@@ -125,7 +125,7 @@ pub(super) fn item_list(context: QueueContext, page: ListPage, has_dead_letters:
     view! {
         {when(move || page.is_shared.get(), move || shared_note(context))}
         {search_notes(search)}
-        <div class="item-counts">{count_by(search)} {all_items_buttons(context, page.is_shared)}</div>
+        <div class="item-counts">{count_by(search, (!has_dead_letters).then(|| context.path.get_value()))} {all_items_buttons(context, page.is_shared)}</div>
         {selection_bar(context)}
         {dynamic(list)}
         {dynamic(move || truncated_note(count()))}

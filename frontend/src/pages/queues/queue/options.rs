@@ -22,7 +22,6 @@ const REQUEUE: ItemControl = ItemControl {
 enum Situation {
     TakenItem { can_requeue: bool },
     Stopped,
-    FallingBehind,
 }
 
 #[derive(Clone, Copy)]
@@ -98,7 +97,6 @@ impl Options {
                 }
             }
             (None, Some(QueueState::Stopped)) => Situation::Stopped,
-            (None, Some(QueueState::FallingBehind)) => Situation::FallingBehind,
             _ => return None,
         })
     }
@@ -131,14 +129,6 @@ impl Options {
                 option_row(
                     "Start or restart a consumer",
                     "Items stay until a consumer takes them.",
-                    (),
-                ),
-            ],
-            Situation::FallingBehind => vec![
-                option_row("Add consumers", "Or find out why they are slow.", ()),
-                option_row(
-                    "Slow down the producers",
-                    "Until the backlog has shrunk.",
                     (),
                 ),
             ],

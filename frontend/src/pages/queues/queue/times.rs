@@ -3,8 +3,10 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::history::Percentiles;
+use zooscope_protocol::history::queue::QueueDetailFigures;
 use zooscope_protocol::{QueueKind, Timestamp};
 
+use super::backlog::Slowness;
 use crate::components::when;
 use crate::format::{Level, or_unknown};
 use crate::panels::histogram::{marked_histogram, percentile_figures, percentile_text};
@@ -20,11 +22,11 @@ enum Phase {
     Waiting,
 }
 
-pub(super) fn times_panel(picture: QueuePicture) -> AnyView {
+pub(super) fn times_panel(picture: QueuePicture, slowness: Slowness) -> AnyView {
     view! {
         <section class="panel distributions">
-            {when(move || picture.has_claims.get(), move || distribution(picture, Phase::Processing))}
-            {distribution(picture, Phase::Waiting)}
+            {when(move || picture.has_claims.get(), move || distribution(picture, slowness, Phase::Processing))}
+            {distribution(picture, slowness, Phase::Waiting)}
         </section>
     }
     .into_any()
@@ -37,13 +39,14 @@ fn summed(picture: QueuePicture, phase: Phase) -> Option<Recorded> {
         return None;
     }
 
-    picture.history.last_value(|history| {
-        let details = complete_details(history)?;
-        Some(match phase {
-            Phase::Processing => (details.attempted, details.attempted_histogram.clone()),
-            Phase::Waiting => (details.waited, details.waited_histogram.clone()),
-        })
-    })?
+    (picture.history).last_value(|history| Some(of_details(complete_details(history)?, phase)))?
+}
+
+fn of_details(details: &QueueDetailFigures, phase: Phase) -> Recorded {
+    match phase {
+        Phase::Processing => (details.attempted, details.attempted_histogram.clone()),
+        Phase::Waiting => (details.waited, details.waited_histogram.clone()),
+    }
 }
 
 /// Returns the durations of the recorded claims or items. Reactive.
@@ -60,7 +63,7 @@ fn of_single_records(picture: QueuePicture, phase: Phase) -> Option<Recorded> {
     }
 }
 
-fn distribution(picture: QueuePicture, phase: Phase) -> AnyView {
+fn distribution(picture: QueuePicture, slowness: Slowness, phase: Phase) -> AnyView {
     let recording = picture.recording;
     let (class, testid, title) = match phase {
         Phase::Processing => (
@@ -72,7 +75,12 @@ fn distribution(picture: QueuePicture, phase: Phase) -> AnyView {
     };
 
     let recorded = Memo::new(move |_| {
-        let recorded = summed(picture, phase).or_else(|| of_single_records(picture, phase));
+        // The distributions cover the same time as the timeline above them.
+        let recorded = match slowness.is_wide.get() {
+            true => (slowness.profile)
+                .with_queue(|it| Some(of_details(it.figures.details.as_ref()?, phase))),
+            false => summed(picture, phase).or_else(|| of_single_records(picture, phase)),
+        };
         recorded.unwrap_or_default()
     });
     let counts = Memo::new(move |_| recorded.read().1.clone());
