@@ -300,10 +300,10 @@ async fn wait_for_workload(console: &Console) -> String {
                 .iter()
                 .find(|body| body.lock.path.as_str() == "/app/locks/account-a")
                 .and_then(|body| body.lock.holders.first()?.session);
-            // The demo is ready with at least 14 locks below `/app`, five queues and one confirmed
+            // The demo is ready with at least 14 locks below `/app`, seven queues and one confirmed
             // deadlock.
             match (session, counts) {
-                (Some(session), (14.., 5.., 1..)) => Ok(session.to_string()),
+                (Some(session), (14.., 7.., 1..)) => Ok(session.to_string()),
                 _ => Err(counts),
             }
         },

@@ -9,6 +9,8 @@ use crate::{ApiClient, eventually};
 /// The name of the cluster that `zooscope demo` shows.
 pub const DEMO: &str = "demo";
 pub const BILLING: &str = "/app/locks/billing";
+pub const EMAILS: &str = "/jobs/emails";
+pub const EXPORTS: &str = "/jobs/exports";
 pub const THUMBS: &str = "/jobs/thumbs";
 
 // The keys of problems.

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use harness::console::CLUSTER;
 use harness::demo::{
-    BILLING, DEADLOCK, DEMO, POISON_ITEM, STORY_TIMEOUT, STUCK_ITEM, STUCK_LOCK, THUMBS,
-    open_problems, wait_for_problem,
+    BILLING, DEADLOCK, DEMO, EMAILS, EXPORTS, POISON_ITEM, STORY_TIMEOUT, STUCK_ITEM, STUCK_LOCK,
+    THUMBS, open_problems, wait_for_problem,
 };
 use harness::peers::workload_options;
 use harness::zookeeper::options;
@@ -42,8 +42,10 @@ const LOCKS: [&str; 14] = [
     "/app/rw/catalog",
     "/app/semaphores/uploads",
 ];
-const QUEUES: [&str; 5] = [
+const QUEUES: [&str; 7] = [
     "/jobs/audit",
+    EMAILS,
+    EXPORTS,
     "/jobs/imports",
     "/jobs/mail",
     "/jobs/thumbs",

@@ -54,6 +54,10 @@ impl Sources {
             .map(Self::read_file)
             .transpose()?
             .unwrap_or_default();
+        if flags.demo {
+            sources.table = toml::from_str(zooscope_demo::CONSOLE_CONFIG)
+                .map_err(|error| Error::value("config", error.message()))?;
+        }
 
         let lossy = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
         sources.apply(std::env::vars_os().map(|(name, value)| (lossy(name), lossy(value))))?;

@@ -4,6 +4,7 @@
 //! Everything stops with this process, even if it is killed; see [`child`].
 
 mod application;
+mod backlogs;
 mod billing;
 pub mod child;
 mod client;
@@ -19,5 +20,6 @@ mod story;
 pub mod workload;
 pub mod zookeeper;
 
+pub use backlogs::CONSOLE_CONFIG;
 pub use client_log::{ClientEvent, ClientLog};
 pub use story::{Observer, Pace};

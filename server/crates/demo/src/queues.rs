@@ -121,21 +121,18 @@ async fn produce(
 ) -> Result<(), Error> {
     client.create_directory(queue).await?;
     for number in 1_u64.. {
-        let depth = client
-            .zookeeper
-            .check_stat(queue)
-            .await?
-            .map_or(0, |stat| stat.num_children);
-        if depth < MAX_DEPTH {
-            put(
-                client,
-                queue,
-                &format!(r#"{{"{field}":{number},"from":"{}"}}"#, client.name),
-            )
-            .await?;
-        }
-
+        let item = format!(r#"{{"{field}":{number},"from":"{}"}}"#, client.name);
+        put_unless_full(client, queue, &item).await?;
         tokio::time::sleep(interval).await;
+    }
+
+    Ok(())
+}
+
+pub(crate) async fn put_unless_full(client: &Client, queue: &str, item: &str) -> Result<(), Error> {
+    let stat = client.zookeeper.check_stat(queue).await?;
+    if stat.is_none_or(|stat| stat.num_children < MAX_DEPTH) {
+        put(client, queue, item).await?;
     }
 
     Ok(())
@@ -162,16 +159,30 @@ async fn consume(
 ) -> Result<(), Error> {
     client.create_directory(queue).await?;
     loop {
-        if !consume_one(client, queue, locks, work_time).await? {
-            let (children, _, watcher) = client.zookeeper.get_and_watch_children(queue).await?;
-            if children.is_empty() {
-                watcher.changed().await;
-            } else {
-                // The queue has items, but other consumers are processing all of them.
-                tokio::time::sleep(Duration::from_millis(500)).await;
-            }
-        }
+        consume_or_wait(client, queue, locks, work_time).await?;
     }
+}
+
+/// Processes one item, or waits until there may be one.
+pub(crate) async fn consume_or_wait(
+    client: &Client,
+    queue: &str,
+    locks: Option<&str>,
+    work_time: Duration,
+) -> Result<(), Error> {
+    if consume_one(client, queue, locks, work_time).await? {
+        return Ok(());
+    }
+
+    let (children, _, watcher) = client.zookeeper.get_and_watch_children(queue).await?;
+    if children.is_empty() {
+        watcher.changed().await;
+    } else {
+        // The queue has items, but other consumers are processing all of them.
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
+
+    Ok(())
 }
 
 /// Processes the first item that no other consumer has locked. Returns whether there was one.
@@ -185,7 +196,14 @@ async fn consume_one(
     work_time: Duration,
 ) -> Result<bool, Error> {
     let zookeeper = &client.zookeeper;
+
+    // Locked items are skipped, because even a failed create is a write for the whole ensemble.
+    let locked = match locks {
+        Some(locks) => zookeeper.list_children(locks).await?,
+        None => Vec::new(),
+    };
     let mut names = zookeeper.list_children(queue).await?;
+    names.retain(|name| !locked.contains(name));
     names.sort_unstable();
 
     for name in names {

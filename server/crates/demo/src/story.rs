@@ -6,6 +6,7 @@
 //! the only problem at first.
 
 use std::fmt::Debug;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -40,6 +41,19 @@ pub(crate) enum Chapter {
     HungConsumer,
     PoisonItem,
     Deadlock,
+}
+
+/// A slowdown that returns every ten minutes, at either pace. The range is its first occurrence, in
+/// seconds since the clients started. The console learns their usual behaviour before that.
+#[derive(Debug)]
+pub(crate) struct Episode(pub(crate) Range<u64>);
+
+impl Episode {
+    const PERIOD_S: u64 = 10 * 60;
+
+    pub(crate) fn is_active(&self, elapsed: Duration) -> bool {
+        self.0.contains(&(elapsed.as_secs() % Self::PERIOD_S))
+    }
 }
 
 #[derive(Debug, Clone)]

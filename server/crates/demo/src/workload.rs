@@ -14,6 +14,8 @@
 //! | `/jobs/webhooks` | a fast queue; 70 seconds after the hang it gets an item that always fails and comes back | Curator's format |
 //! | `/jobs/imports` | a slow queue whose items are locked while they are processed | Curator's format |
 //! | `/jobs/audit` | a queue whose backlog grows and drains | Curator's format |
+//! | `/jobs/emails` | a queue with five consumers, three of which leave after a minute, for three of every ten | Curator's format |
+//! | `/jobs/exports` | a queue of four tenants, one of which floods it after 90 seconds, for three of every ten minutes | Curator's format |
 //! | `/app/locks/inventory`, `/app/rw/catalog`, `/app/semaphores/uploads`, `/app/election/leader` | lock, read/write lock, semaphore with 2 leases, election | kazoo |
 //! | `/jobs/mail` | a queue that grows | kazoo |
 //! | `/jobs/thumbs` | a locking queue with three consumers; 45 seconds after the hang one of them hangs too, and items pile up | kazoo |
@@ -42,7 +44,7 @@ use crate::client::Clients;
 use crate::client_log::ClientLog;
 use crate::fault::FIX_DURATION;
 use crate::story::{Chapter, Observer, Pace, Story};
-use crate::{application, billing, hosts, invoices, kafka, locks, queues};
+use crate::{application, backlogs, billing, hosts, invoices, kafka, locks, queues};
 
 const KAZOO_SCRIPT: &str = include_str!("kazoo_clients.py");
 const KAZOO_STOP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -115,6 +117,7 @@ impl Workload {
         locks::start(&clients);
         queues::start(&clients, &story);
         kafka::start(&clients);
+        backlogs::start(&clients);
 
         let mut kazoo = start_kazoo(options, clients.hosts).await;
         if let Ok(kazoo) = &mut kazoo
