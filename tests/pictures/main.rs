@@ -3,12 +3,17 @@
 
 use harness::browser::Browser;
 use harness::demo::{
-    BILLING, DEADLOCK, DEMO, POISON_ITEM, STUCK_ITEM, STUCK_LOCK, THUMBS, wait_for_problem,
+    BILLING, DEADLOCK, DEMO, EMAILS, EXPORTS, POISON_ITEM, STORY_TIMEOUT, STUCK_ITEM, STUCK_LOCK,
+    THUMBS, wait_for_problem,
 };
 use harness::requirements::package_file;
-use harness::{Console, print_line};
+use harness::{Console, eventually, print_line};
 use zooscope_demo::Pace;
+use zooscope_protocol::QueueState;
+use zooscope_protocol::api::QueueBody;
+use zooscope_protocol::fact::backlog_cause::BacklogCauseCode;
 use zooscope_protocol::finding::HarmLevel;
+use zooscope_protocol::history::backlog::BacklogProfile;
 use zooscope_protocol::history::problem::ProblemRow;
 
 #[tokio::main]
@@ -62,8 +67,36 @@ async fn main() {
     )
     .await;
 
+    wait_for_backlog(&console, EMAILS, BacklogCauseCode::FewerConsumers).await;
+    wait_for_backlog(&console, EXPORTS, BacklogCauseCode::MoreArrivals).await;
+    let slow_queue = format!("queue?path={EMAILS}");
+    take("slow-queue", &slow_queue, "[data-testid=consumer-row]").await;
+    let cause = format!("[data-testid=queue-row][data-path='{EXPORTS}'] [data-testid=cause]");
+    take("queues", "queues", &cause).await;
+
     take_tree(&console, &browser).await;
     browser.close().await;
+}
+
+/// Waits until the console says that a queue is falling behind, and gives this main cause.
+async fn wait_for_backlog(console: &Console, queue: &str, cause: BacklogCauseCode) {
+    let queue_url = format!("/clusters/{DEMO}/queues/at?path={queue}");
+    let backlog_url = format!("/clusters/{DEMO}/history/backlog?path={queue}");
+    let expected = (Some(QueueState::FallingBehind), Some(cause));
+
+    eventually(
+        &format!("{queue} falls behind"),
+        STORY_TIMEOUT,
+        async || {
+            let body: QueueBody = console.get_json(&queue_url).await;
+            let profile: BacklogProfile = console.get_json(&backlog_url).await;
+            let explanation = profile.queues.into_iter().find_map(|it| it.explanation);
+
+            let found = (body.queue.state, explanation.and_then(|it| it.main_code()));
+            (found == expected).then_some(()).ok_or(found)
+        },
+    )
+    .await;
 }
 
 /// Takes the picture of the tree page, with a healthy lock opened beside its events.
