@@ -244,6 +244,8 @@ fn history_routes() -> Routes {
         .read::<request::FamilyStatisticsRequest>("Get the statistics of a family of locks")
         .read::<request::QueueHistoryRequest>("Get the history of a queue")
         .read::<request::BacklogProfileRequest>("Rank queues by their wait, and explain it")
+        .read::<request::ClientListRequest>("List the names of recorded clients")
+        .read::<request::ClientProfileRequest>("Get the queues, host and sessions of a client")
         .read::<request::LeftItemsRequest>("List the items that left a queue")
         .read::<request::ItemWaitsRequest>("Get the waits of the items that left a queue")
 }

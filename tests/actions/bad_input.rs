@@ -422,7 +422,7 @@ async fn expect_refusal(stream: &mut StreamClient, expected: RefusalCode) {
 }
 
 /// The numeric query parameters, each as its URL, its name and its maximum.
-const NUMBER_PARAMETERS: [(&str, &str, u64); 21] = [
+const NUMBER_PARAMETERS: [(&str, &str, u64); 22] = [
     ("/clusters/test/locks?", "limit", 10_000),
     ("/clusters/test/queues?", "limit", 10_000),
     ("/clusters/test/queues/items?path=/&", "limit", 10_000),
@@ -437,6 +437,7 @@ const NUMBER_PARAMETERS: [(&str, &str, u64); 21] = [
     ("/clusters/test/events?", "after", u64::MAX),
     ("/clusters/test/history/contention?", "limit", 10_000),
     ("/clusters/test/history/backlog?", "limit", 10_000),
+    ("/clusters/test/history/clients?", "limit", 10_000),
     ("/clusters/test/problems?", "limit", 10_000),
     ("/clusters/test/incidents?", "limit", 10_000),
     ("/clusters/test/incidents?", "before", u64::MAX),

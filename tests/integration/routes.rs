@@ -82,6 +82,8 @@ const VIEWER_GET_ROUTES: &[&str] = &[
     "/api/v1/clusters/{cluster}/history/family",
     "/api/v1/clusters/{cluster}/history/queue",
     "/api/v1/clusters/{cluster}/history/backlog",
+    "/api/v1/clusters/{cluster}/history/client",
+    "/api/v1/clusters/{cluster}/history/clients",
     "/api/v1/clusters/{cluster}/history/items",
     "/api/v1/clusters/{cluster}/history/waits",
     "/api/v1/clusters/{cluster}/files",

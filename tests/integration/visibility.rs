@@ -13,6 +13,7 @@ use zooscope_protocol::action::SessionTarget;
 use zooscope_protocol::action::audit::AuditAction;
 use zooscope_protocol::action::job::JobState;
 use zooscope_protocol::action::operation::ApprovalRequired;
+use zooscope_protocol::history::client::{ClientList, ClientProfile};
 use zooscope_protocol::stream::codec::Codec;
 use zooscope_protocol::stream::view::EventFilter;
 use zooscope_protocol::stream::view::ProblemFilter;
@@ -51,6 +52,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
 
     assert_routes_leak_nothing(&vic, &bob, &kazoo).await;
     assert_hidden_paths_look_missing(&vic).await;
+    assert_secret_clients_look_unknown(&vic, &bob).await;
     assert_counts_and_data_are_redacted(&vic, &bob).await;
 
     let mut viewer = vic.stream(Codec::Json).await;
@@ -183,6 +185,8 @@ async fn assert_routes_leak_nothing(vic: &ApiClient, bob: &ApiClient, kazoo: &Pe
         "/clusters/test/history/queue?path=/masked/queue",
         "/clusters/test/history/backlog?chart=true",
         "/clusters/test/history/backlog?path=/masked/queue&chart=true",
+        "/clusters/test/history/clients",
+        "/clusters/test/history/client?name=127.0.0.1",
         "/clusters/test/history/items?path=/masked/queue",
         "/clusters/test/history/waits?path=/masked/queue",
         "/clusters/test/node?path=/masked/data",
@@ -276,6 +280,26 @@ async fn assert_hidden_paths_look_missing(vic: &ApiClient) {
             nowhere.text,
             "{url}"
         );
+    }
+}
+
+async fn assert_secret_clients_look_unknown(vic: &ApiClient, bob: &ApiClient) {
+    let names = "/clusters/test/history/clients?q=WAITER";
+    let all = ["canary-1-waiter", "canary-2-waiter", "plain-waiter"];
+    bob.wait_for_json(names, |list: &ClientList| list.names == all)
+        .await;
+    assert_eq!(vic.get_json::<ClientList>(names).await.names, all[2..]);
+
+    for name in all {
+        let url = format!("/clusters/test/history/client?name={name}");
+        let is_found = |client: &ClientProfile| client.sessions.len() == 1;
+        bob.wait_for_json(&url, is_found).await;
+
+        let client: ClientProfile = vic.get_json(&url).await;
+        match name {
+            "plain-waiter" => assert!(is_found(&client), "{client:?}"),
+            _ => assert_eq!(client, ClientProfile::default(), "{name}"),
+        }
     }
 }
 

@@ -9,6 +9,7 @@ use harness::zookeeper::{
 use harness::{Console, Fixture, TIMEOUT, eventually};
 use zookeeper_client::Client;
 use zooscope_protocol::history::backlog::BacklogProfile;
+use zooscope_protocol::history::client::ClientProfile;
 use zooscope_protocol::history::queue::{QueueFigures, QueueHistory};
 
 fn url(cluster: &str, queue: &str) -> String {
@@ -108,6 +109,13 @@ async fn figures_are_equal_live_after_a_restart_and_from_files() {
     assert_eq!(counts(&live), [6, 4, 1, 5].map(Some), "{live:?}");
     assert_eq!((live.removed, live.unknown_ends), (Some(1), Some(0)));
     assert_eq!(live.details.as_ref().unwrap().consumers[0].name, "worker-a");
+
+    let consumer: ClientProfile = console
+        .get_json("/clusters/test/history/client?name=worker-a")
+        .await;
+    let queues = consumer.queues.iter();
+    let queues = queues.map(|it| (it.path.as_str(), it.attempts.count, it.all_attempts.count));
+    assert_eq!(Vec::from_iter(queues), [("/jobs", 5, 5)]);
 
     assert_backlog(&console.get_json("/clusters/test/history/backlog").await);
     expect_backlog(console, &["--since", "1h"], 0, &["BEHIND", "/jobs"]).await;

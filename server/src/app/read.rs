@@ -3,6 +3,7 @@
 
 mod applications;
 pub mod audit;
+mod clients;
 mod cluster;
 mod console;
 mod files;

@@ -5,6 +5,7 @@
 //! them in *columns*, which are the time slots of a [`Grid`], and reads them back as a
 //! [`SumsRange`].
 
+mod client_history;
 mod grid;
 mod histogram;
 mod lock_profiler;
@@ -15,6 +16,7 @@ mod queue_profiler;
 mod queue_sums;
 mod range;
 
+pub use client_history::{ClientVisit, client_names, client_visits, consumed_queues};
 pub use grid::{Grid, column_start};
 pub use histogram::Histogram;
 pub use lock_profiler::LockProfiler;

@@ -1,6 +1,7 @@
 //! The recorded past: holders, waiters and incidents.
 
 pub mod backlog;
+pub mod client;
 pub mod contention;
 pub mod event;
 pub mod item_history;

@@ -436,7 +436,7 @@ impl Read for BacklogProfileRequest {
 type ReadSums<'a> = &'a dyn Fn((Timestamp, Timestamp), Scope<'_>) -> Result<SumsRange, Refusal>;
 
 /// Makes an answer from the sums, on a thread that may wait for the disk.
-async fn with_sums<T: Send + 'static>(
+pub(super) async fn with_sums<T: Send + 'static>(
     source: &Source,
     answer: impl FnOnce(ReadSums<'_>) -> Result<T, Refusal> + Send + 'static,
 ) -> Result<T, Refusal> {
@@ -493,7 +493,7 @@ fn shows_items(source: &Source, queue: &ZnodePath) -> bool {
             .is_none_or(|queue| queue.application.is_none())
 }
 
-fn time_range(
+pub(super) fn time_range(
     source: &Source,
     from: Option<Timestamp>,
     to: Option<Timestamp>,

@@ -11,6 +11,7 @@ use std::net::IpAddr;
 use serde::Serialize;
 
 pub use self::template::{LinkTemplate, TemplateError};
+use crate::history::client::ClientProfile;
 use crate::history::problem::ProblemClient;
 use crate::tree::location::Location;
 use crate::zookeeper::address::host_of;
@@ -116,6 +117,17 @@ fn links_of(template: &LinkTemplate, clients: &[LinkClient], period: Period) -> 
 }
 
 impl LinkClient {
+    /// Describes the client with this name. Its session is set only if it has exactly one.
+    pub fn of_profile(name: &str, profile: &ClientProfile) -> Self {
+        let location = profile.location.as_deref();
+        let session = profile.sessions.first().copied();
+
+        Self {
+            session: session.filter(|_| profile.sessions.len() == 1),
+            ..Self::new(location, Some(name), profile.address.as_deref())
+        }
+    }
+
     /// Curator uses a client's IP address as its name. That address is preferred to the address of
     /// the connection, which may belong to a proxy.
     fn new(location: Option<&Location>, name: Option<&str>, connection: Option<&str>) -> Self {

@@ -3,6 +3,7 @@
 
 mod applications;
 mod audit;
+mod clients;
 mod cluster;
 mod compare;
 mod console;
@@ -19,6 +20,7 @@ use serde::Serialize;
 
 pub use applications::*;
 pub use audit::*;
+pub use clients::*;
 pub use cluster::*;
 pub use compare::*;
 pub use console::*;

@@ -31,6 +31,7 @@ use crate::cluster::memory::{AcceptedPatterns, Oversize};
 use crate::cluster::startup::StartCheck;
 use crate::finding::Explanation;
 use crate::history::backlog::BacklogProfile;
+use crate::history::client::{ClientList, ClientProfile};
 use crate::history::contention::ContentionProfile;
 use crate::history::item_history::{ItemWaits, LeftItems};
 use crate::history::problem::{DismissRequest, ProblemDetail, ProblemList};
@@ -92,6 +93,8 @@ schemas! {
     ChangeContentRequest,
     ChildrenRequest,
     ClientHostsRequest,
+    ClientListRequest,
+    ClientProfileRequest,
     ClustersRequest,
     CompareRequest,
     CompareZnodeRequest,
@@ -167,6 +170,8 @@ schemas! {
     ChangePage,
     ChildrenBody,
     ClientHosts,
+    ClientList,
+    ClientProfile,
     ClientSessionDetail,
     ClusterForm,
     ClusterList,
