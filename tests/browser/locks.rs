@@ -361,4 +361,7 @@ async fn check_family(browser: &Browser, fixture: &Fixture, kazoo: &Peer) {
 
     open_screen(browser, &fixture.console, "locks?q=order-3").await;
     wait_for_rows(browser, "lock", &[HELD]).await;
+    browser
+        .wait_for_text(".locks-answer", "at the filtered locks")
+        .await;
 }

@@ -61,9 +61,10 @@ pub(crate) fn Locks() -> impl IntoView {
             || rewind.selection.read().is_some()
             || !table.ranking.read().names.is_empty()
     };
-    let problems = overview.select(|overview| {
+    let problems = overview.select(move |overview| {
         let level = overview.top_locks.iter().map(lock_level).max();
-        Some((text::locks_headline(overview), level.unwrap_or(Level::Ok)))
+        let headline = text::locks_headline(overview, !data.query.read().is_empty());
+        Some((headline, level.unwrap_or(Level::Ok)))
     });
     let has_evidence = expect_context::<ClusterState>().has_evidence;
     let problems = Memo::new(move |_| {

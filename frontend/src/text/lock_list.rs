@@ -12,8 +12,9 @@ pub const NO_FAMILY_BODY: &str =
     "No lock with this pattern exists. ZooKeeper may have removed their empty directories.";
 
 /// Returns the headline of the list in two parts. The first part is shown in the colour of the
-/// problem, and is empty if there is no problem.
-pub fn locks_headline(overview: &Overview) -> (String, String) {
+/// problem, and is empty if there is no problem. `is_filtered` says that `overview` has only the
+/// locks that match a filter.
+pub fn locks_headline(overview: &Overview, is_filtered: bool) -> (String, String) {
     // Overloaded locks are counted separately, because their waiters come and go every second.
     let overloaded = overview.top_locks.iter().filter(|lock| {
         let problems = lock
@@ -39,6 +40,10 @@ pub fn locks_headline(overview: &Overview) -> (String, String) {
     }
 
     match overview.with_problem {
+        0 if is_filtered => (
+            String::new(),
+            "No problems detected at the filtered locks".to_owned(),
+        ),
         0 => (String::new(), "No lock problems detected".to_owned()),
         1 => ("1 lock".to_owned(), " needs attention".to_owned()),
         count => (
@@ -106,13 +111,14 @@ mod tests {
     #[test]
     fn headline_counts_only_clients_behind_a_problem() {
         let headline = |blocked, blocking, with_problem| {
-            let (subject, rest) = locks_headline(&Overview {
+            let overview = Overview {
                 waiter_count: 23,
                 blocked,
                 blocking,
                 with_problem,
                 ..Overview::default()
-            });
+            };
+            let (subject, rest) = locks_headline(&overview, false);
             subject + &rest
         };
 
@@ -120,6 +126,12 @@ mod tests {
         assert_eq!(headline(1, 1, 1), "1 client is blocked on 1 lock");
         assert_eq!(headline(0, 0, 2), "2 locks need attention");
         assert_eq!(headline(0, 0, 0), "No lock problems detected");
+    }
+
+    #[test]
+    fn filtered_headline_speaks_only_of_the_filtered_locks() {
+        let (_, rest) = locks_headline(&Overview::default(), true);
+        assert_eq!(rest, "No problems detected at the filtered locks");
     }
 
     #[test]
