@@ -111,6 +111,7 @@ async fn every_screen_fits_and_is_accessible() {
             "Ephemeral znodes",
         ),
         ("session?id=0x1", "session-none", "Session not found"),
+        ("client?name=worker-1", "client", "Open problem"),
         ("problems", "problems", "Deadlock"),
         ("history", "history", "Open for"),
         ("problems?type=herd", "problems-none", "No results"),

@@ -7,10 +7,13 @@ use std::time::Duration;
 use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::history::wait_for_recording;
-use harness::zookeeper::put;
-use harness::{Fixture, TIMEOUT};
+use harness::zookeeper::{options, put};
+use harness::{Console, Fixture, TIMEOUT};
 use tokio::task::JoinSet;
 use zookeeper_client::{Acls, Client, LockPrefix};
+use zooscope_protocol::Timestamp;
+use zooscope_protocol::history::LockTimeline;
+use zooscope_protocol::history::client::ClientProfile;
 use zooscope_protocol::history::contention::ContentionProfile;
 
 use crate::appearance::check_appearance;
@@ -22,6 +25,7 @@ const CALM: &str = "/locks/calm";
 const IDLE: &str = "/locks/a-idle";
 const SLOW_CLIENT: &str = "worker-3";
 const USUAL_HOLD_MS: u64 = 40;
+const LINK: &str = "[[link]]\nname = 'Logs'\nurl = 'https://logs.example/{ip}'";
 
 const CHART: &str = "[data-testid=waiting-chart]";
 const LEGEND: &str = "[data-testid=waiting-legend]";
@@ -72,11 +76,11 @@ async fn slow_holder_is_found_from_the_overview() {
     /// the change, and as many after it.
     const PERIOD: Duration = Duration::from_secs(50);
 
-    let fixture = Fixture::start().await;
+    let fixture = Fixture::start_with(options(), LINK).await;
     let console = &fixture.console;
     wait_for_recording(console).await;
     let slow_hold_ms = Arc::new(AtomicU64::new(USUAL_HOLD_MS));
-    let _workers = start_workers(&fixture, &slow_hold_ms).await;
+    let mut workers = start_workers(&fixture, &slow_hold_ms).await;
 
     let url = format!("/clusters/test/history/profile?path={SLOW}");
     let has_past =
@@ -105,7 +109,6 @@ async fn slow_holder_is_found_from_the_overview() {
 
     browser.click_selector(&format!("{first_row} a")).await;
     check_lock_page(&browser).await;
-    check_client_page(&browser).await;
 
     open_screen(&browser, console, "locks").await;
     check_ranking(&browser).await;
@@ -117,6 +120,9 @@ async fn slow_holder_is_found_from_the_overview() {
         .wait_for_text("[data-testid=waiting-figures]", "In the last")
         .await;
     assert!(!figures.contains("Before"), "{figures}");
+
+    check_past_moment(&browser, console).await;
+    check_client_page(&browser, &fixture, &mut workers).await;
     browser.close().await;
 }
 
@@ -141,16 +147,71 @@ async fn check_lock_page(browser: &Browser) {
     browser
         .wait_for_text(SLOW_HEADLINE, "worker-3 holds it")
         .await;
+
+    // The host and the session of the present holder must not follow the name of another client.
+    browser
+        .wait_for_text(".lock-head [data-testid=present-line]", "Now: ")
+        .await;
+    assert_eq!(browser.count(".lock-head :is(.fact, button)").await, 0);
+    check_appearance(browser, "slow-lock-zoomed").await;
     browser.click("reset-zoom").await;
 }
 
-async fn check_client_page(browser: &Browser) {
-    browser.click_selector("[data-client=worker-3] a").await;
+/// A past moment shows who held the lock then, and the explanation too.
+async fn check_past_moment(browser: &Browser, console: &Console) {
+    let url = format!("/clusters/test/history/lock?path={SLOW}&limit=10000");
+    let timeline: LockTimeline = console.get_json(&url).await;
+    let mut newest_first = timeline.contenders.iter().rev();
+    let acquired = newest_first.find_map(|turn| {
+        let is_slow = turn.identity.as_deref() == Some(SLOW_CLIENT) && turn.ended.is_some();
+        turn.acquired.filter(|_| is_slow)
+    });
+    let moment = Timestamp(acquired.unwrap().0 + 500);
 
-    // A session is listed only while it has a znode.
-    let open = "const row = document.querySelector('[data-testid=session-row]'); row?.click();
-        return document.querySelector('[data-testid=client-waiting]')?.textContent.includes('zones') ?? false";
-    browser.wait_for_script(open, true.into()).await;
+    let page = console.url(&format!("/c/test/lock?path={SLOW}&at={moment}"));
+    browser.open(&page).await;
+    browser
+        .wait_for_text("[data-testid=lock-headline]", "worker-3 holds this lock")
+        .await;
+    browser
+        .wait_for_text(SLOW_HEADLINE, "worker-3 holds it")
+        .await;
+    check_appearance(browser, "slow-lock-past").await;
+}
+
+/// The blamed client has left, and shares its host with all the others.
+async fn check_client_page(browser: &Browser, fixture: &Fixture, workers: &mut JoinSet<()>) {
+    const FACTS: &str = "[data-testid=client-facts]";
+
+    let console = &fixture.console;
+    let url = format!("/clusters/test/history/client?name={SLOW_CLIENT}");
+    let is_present = |it: &ClientProfile| it.sessions.len() == 1 && it.address.is_some();
+    console.wait_for_json(&url, is_present).await;
+    workers.shutdown().await;
+    console
+        .wait_for_json(&url, |it: &ClientProfile| it.sessions.is_empty())
+        .await;
+
+    open_screen(browser, console, &format!("lock?path={SLOW}")).await;
+    browser.click_selector("[data-client=worker-3] a").await;
+    browser.wait_for_text(FACTS, "127.0.0.1").await;
+    let logs = "https://logs.example/127.0.0.1";
+    browser
+        .wait_for_attribute(&format!("{FACTS} a"), "href", logs)
+        .await;
+    browser
+        .wait_for_texts("[data-testid=client-page]", &[SLOW_CLIENT, "No session"])
+        .await;
+
+    let rows = "[data-testid=client-page] tbody tr";
+    browser.wait_for_attribute(rows, "data-path", SLOW).await;
+    assert_eq!(browser.count(rows).await, 1, "its neighbours use {CALM}");
+    let caused = browser
+        .text(&format!("{rows} td:nth-child(2) .quiet"))
+        .await;
+    let percent = caused.trim_matches(|it: char| !it.is_ascii_digit());
+    assert!(percent.parse::<u32>().unwrap() > 50, "{caused}");
+    check_appearance(browser, "client-left").await;
 }
 
 async fn check_ranking(browser: &Browser) {

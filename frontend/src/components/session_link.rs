@@ -6,13 +6,25 @@ use leptos::prelude::*;
 use zooscope_protocol::SessionId;
 
 use crate::components::{name_text, prose};
-use crate::format::{escape_invisible, identity_name, short_session, split_at_names};
+use crate::format::{NamedClient, escape_invisible, identity_name, short_session, split_at_names};
 use crate::router::{Page, Router};
 
 /// Links to a client by the name under which it is recorded: its stable name, or else its host.
 pub(crate) fn client_link(name: &str) -> AnyView {
-    let href = expect_context::<Router>().live_href(Page::Client(name.to_owned()));
-    let label = escape_invisible(name);
+    named_client_link(NamedClient {
+        label: name.to_owned(),
+        name: Some(name.to_owned()),
+    })
+}
+
+/// Like [`client_link`], for the client of a znode. A client without a page gets only its label.
+pub(crate) fn named_client_link(client: NamedClient) -> AnyView {
+    let label = escape_invisible(&client.label);
+    let Some(name) = client.name else {
+        return label.into_any();
+    };
+
+    let href = expect_context::<Router>().live_href(Page::Client(name));
     let title = label.clone();
     view! { <a class="link client-link" href=href title=title>{label}</a> }.into_any()
 }

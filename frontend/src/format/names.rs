@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use zooscope_protocol::cluster::ensemble::EnsembleServer;
 use zooscope_protocol::history::RecordedContender;
+use zooscope_protocol::history::client::recorded_name;
 use zooscope_protocol::text::escape::url_decoded;
 use zooscope_protocol::tree::location::Location;
 use zooscope_protocol::zookeeper::address::host_of;
@@ -22,15 +23,15 @@ const MAX_VISIBLE_BYTES: usize = 1_000;
 /// the end must stay visible.
 ///
 /// Returns three parts: the start, which is truncated first, the last two segments, and the suffix
-/// that always stays.
+/// that always stays. The suffix of a pattern begins with its `*`.
 pub fn split_path(path: &str) -> (&str, &str, &str) {
     let second_last_slash = path.rmatch_indices('/').nth(1);
     let (head, tail) = path.split_at(second_last_slash.map_or(0, |(at, _)| at));
 
-    let (tail, end) = if tail.chars().count() > SHORT_PATH_LENGTH {
-        split_name(tail)
-    } else {
-        (tail, "")
+    let (tail, end) = match tail.rfind('*') {
+        Some(wildcard) => tail.split_at(wildcard),
+        None if tail.chars().count() > SHORT_PATH_LENGTH => split_name(tail),
+        None => (tail, ""),
     };
     (head, tail, end)
 }
@@ -222,6 +223,26 @@ pub fn contender_name(contender: &RecordedContender) -> String {
         contender.session,
         &contender.name,
     )
+}
+
+/// A client as a page shows it, with the name that leads to its own page.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NamedClient {
+    pub label: String,
+    /// `None` if neither the client's name nor its address is known.
+    pub name: Option<String>,
+}
+
+impl NamedClient {
+    pub fn new(label: String, identity: Option<&str>, address: Option<&str>) -> Self {
+        let name = recorded_name(identity, address).map(str::to_owned);
+        Self { label, name }
+    }
+
+    pub fn of_member(member: &Member) -> Self {
+        let (identity, address) = (member.identity.as_deref(), member.client.as_deref());
+        Self::new(member_name(member), identity, address)
+    }
 }
 
 fn client_name(
@@ -447,6 +468,7 @@ mod tests {
         );
         assert_eq!(split_path("/jobs"), ("", "/jobs", ""));
         assert_eq!(split_path("/"), ("", "/", ""));
+        assert_eq!(split_path("/l/order-*-eu"), ("", "/l/order-", "*-eu"));
 
         assert_eq!(
             split_path("/app/locks/billing/_c_9c440514-d9ad-lock-0000000041"),

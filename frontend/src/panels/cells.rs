@@ -7,8 +7,12 @@ use zooscope_protocol::tree::znode::Watcher;
 use zooscope_protocol::zookeeper::address::host_of;
 use zooscope_protocol::{Lock, LockKind, Member, Queue};
 
-use crate::components::{duration, elapsed_with_level, figure_level, lock_level, sparkline};
-use crate::format::{Level, format_number, identity_name, location_facts, member_name, or_unknown};
+use crate::components::{
+    duration, dynamic, elapsed_with_level, figure_level, lock_level, named_client_link, sparkline,
+};
+use crate::format::{
+    Level, NamedClient, format_number, identity_name, location_facts, member_name, or_unknown,
+};
 use crate::panels::list::Row;
 use crate::router::{Page, Router};
 use crate::text;
@@ -80,6 +84,22 @@ pub(crate) fn holder_names(lock: &Lock) -> String {
             text::and_more(lock.held_by.saturating_sub(1))
         ),
     }
+}
+
+/// Renders a link to the only holder of a lock if it is to blame, and otherwise `holders`.
+pub(crate) fn blocker_or(lock: Row<Lock>, holders: fn(Row<Lock>) -> AnyView) -> AnyView {
+    let blocker = Memo::new(move |_| {
+        let lock = lock.read();
+        let lock = lock.as_ref().filter(|lock| lock.held_by == 1)?;
+        let holder = lock.first_holder()?;
+        (lock.blame.holders.contains(&holder.path)).then(|| NamedClient::of_member(holder))
+    });
+
+    dynamic(move || match blocker.get() {
+        Some(blocker) => named_client_link(blocker),
+        None => untrack(|| holders(lock)),
+    })
+    .into_any()
 }
 
 /// Returns where a member runs: its location, or else the host of its connection. A value that is

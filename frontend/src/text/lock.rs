@@ -1,4 +1,4 @@
-//! Texts for the page of a lock.
+//! Texts for the pages of a lock and of a client.
 
 use zooscope_protocol::finding::holds::HoldDoubt;
 use zooscope_protocol::text::duration::format_usual_hold;
@@ -6,11 +6,18 @@ use zooscope_protocol::tree::lock::Blame;
 use zooscope_protocol::tree::lock::KindEvidence;
 use zooscope_protocol::{Lock, LockKind, Timestamp};
 
-use crate::format::{format_number, member_name};
+use crate::format::{NamedClient, format_number};
 use crate::text::{holders, many};
 
 pub const LANES_NOT_RECORDED: &str =
     "Nothing is recorded. The bars begin when their znodes were created.";
+
+// Texts for the page of a client.
+pub const NO_CLIENT_WAITING: &str =
+    "No waiting at a lock is recorded for this client in this period.";
+pub const NO_CLIENT_ATTEMPTS: &str =
+    "No work on a queue is recorded for this client in this period.";
+pub const NO_CLIENT_SESSION: &str = "No session is known to belong to this client.";
 
 pub fn short_holds_left_out(count: u32) -> String {
     let entries = many(count.into(), "short entry is", "short entries are");
@@ -26,10 +33,10 @@ pub fn turns_left_out(count: u32) -> String {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HeadlinePart {
     Words(String),
-    /// The name of a holder that is not to blame.
-    Holder(String),
-    /// The name of the holder that is to blame.
-    Blocker(String),
+    /// A holder that is not to blame.
+    Holder(NamedClient),
+    /// The holder that is to blame.
+    Blocker(NamedClient),
     /// The number of waiters. Standbys are not waiters.
     WaiterCount(String),
 }
@@ -51,8 +58,8 @@ pub fn lock_headline(lock: &Lock, blame: &Blame) -> Vec<HeadlinePart> {
         .filter(|holder| blame.holders.contains(&holder.path));
     let blocker = holders_to_blame.next();
     let name = match (blocker, lock.first_holder()) {
-        (Some(blocker), _) => Some(HeadlinePart::Blocker(member_name(blocker))),
-        (None, Some(holder)) => Some(HeadlinePart::Holder(member_name(holder))),
+        (Some(blocker), _) => Some(HeadlinePart::Blocker(NamedClient::of_member(blocker))),
+        (None, Some(holder)) => Some(HeadlinePart::Holder(NamedClient::of_member(holder))),
         (None, None) => None,
     };
 
@@ -250,10 +257,9 @@ mod tests {
     /// Returns the headline as plain text, with the blocker in square brackets.
     fn headline(lock: &Lock, blame: &Blame) -> String {
         let text = |part| match part {
-            HeadlinePart::Blocker(name) => format!("[{name}]"),
-            HeadlinePart::Words(text)
-            | HeadlinePart::Holder(text)
-            | HeadlinePart::WaiterCount(text) => text,
+            HeadlinePart::Blocker(client) => format!("[{}]", client.label),
+            HeadlinePart::Holder(client) => client.label,
+            HeadlinePart::Words(text) | HeadlinePart::WaiterCount(text) => text,
         };
         lock_headline(lock, blame).into_iter().map(text).collect()
     }

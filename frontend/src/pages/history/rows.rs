@@ -15,7 +15,7 @@ use crate::components::{
 use crate::format::{escape_invisible, format_duration};
 use crate::lists::{ACTION_VERBS, HistoryEntry, HistoryKey};
 use crate::pages::history::audit_entry::outcome_badge;
-use crate::panels::problem::headline::{headline, headline_detail, names_path};
+use crate::panels::problem::headline::{BlockerAs, headline, headline_detail, names_path};
 use crate::panels::problem::parts::{
     ProblemMemo, problem_age, problem_part, problem_subject, state_pill,
 };
@@ -162,7 +162,7 @@ fn incident_cells(problem: ProblemMemo, page: Page) -> Cells {
 
     let lacks_path = move || !problem.read().as_ref().is_some_and(names_path);
     let title = view! {
-        <a href=href data-testid="incident-link">{headline(problem)}</a>
+        <a href=href data-testid="incident-link">{headline(problem, BlockerAs::Text)}</a>
         {when(lacks_path, move || problem_subject(problem))}
         {mute_pill(problem)}
     };

@@ -13,7 +13,7 @@ use crate::components::{
 };
 use crate::format::{Level, UNKNOWN, format_number, or_unknown, recipe_title, visible_name};
 use crate::lists::{LockGroup, LockLine, OTHERS_CLASS};
-use crate::panels::cells::{holder_names, longest_wait, time_held, waiter_text};
+use crate::panels::cells::{blocker_or, holder_names, longest_wait, time_held, waiter_text};
 use crate::panels::comparison::change_mark;
 use crate::panels::list::{
     ListData, Row, RowCount, Table, fold_button, grid, row_attributes, sortable_title,
@@ -208,7 +208,7 @@ fn lock_row(
             <span class="c-path" role="gridcell">{lock_name(path.get_value(), lock, series)}</span>
             {recorded_cells(table, path, shows_waiters)}
             <span class="c-cause" role="gridcell">{lock_cause(table, path, lock)}</span>
-            <span class="c-holder" role="gridcell"><span data-testid="blocker">{highlighted(lock, holder_names)}</span> {unknown}</span>
+            <span class="c-holder" role="gridcell"><span data-testid="blocker">{blocker_or(lock, |lock| highlighted(lock, holder_names))}</span> {unknown}</span>
             <span class="c-action" role="gridcell">{release_lock(RELEASE, lock, holder)}</span>
             <span class="c-waiters right num" role="gridcell" title=hint>
                 <span data-testid="waiter-count">{highlighted(lock, waiter_text)}</span> {unknown}
@@ -353,7 +353,7 @@ fn family_row(table: LockTable, pattern: ZnodePath, index: Signal<usize>) -> Any
     .into_any()
 }
 
-/// Renders a path pattern with its wildcards highlighted.
+/// Renders a path pattern with its wildcards highlighted. The last wildcard is never truncated.
 pub(super) fn pattern_text(pattern: &str) -> AnyView {
     let pattern = visible_name(pattern);
     let (parent, name) = pattern.split_at(pattern.rfind('/').map_or(0, |slash| slash + 1));
@@ -363,12 +363,14 @@ pub(super) fn pattern_text(pattern: &str) -> AnyView {
         Some(text) => view! { {text.to_owned()} <span class="wildcard">"*"</span> }.into_any(),
         None => part.to_owned().into_any(),
     };
-    let name: Vec<AnyView> = name.split_inclusive('*').map(part).collect();
+    let (name, end) = name.split_at(name.rfind('*').unwrap_or(name.len()));
+    let [name, end] = [name, end].map(|text| Vec::from_iter(text.split_inclusive('*').map(part)));
 
     view! {
         <span class="path pattern" title=pattern>
             <span class="path-head">{parent}</span>
             <span class="path-tail">{name}</span>
+            <span class="path-end">{end}</span>
         </span>
     }
     .into_any()

@@ -1,9 +1,8 @@
-//! One session: its locks, its waiting, and the znodes that are deleted when it ends.
-
-mod waiting;
+//! One session: its locks, and the znodes that are deleted when it ends.
 
 use leptos::prelude::*;
 use zooscope_protocol::cluster::notice;
+use zooscope_protocol::history::client::recorded_name;
 use zooscope_protocol::stream::view::{LockMembership, SessionDetail};
 use zooscope_protocol::text::duration::{Bound, Elapsed};
 use zooscope_protocol::{ClientInfo, Session, SessionId, SessionSource, SourceKind, ZnodePath};
@@ -55,7 +54,6 @@ pub(crate) fn session_page(id: String) -> AnyView {
             {session_figures(session)}
             {membership_section(Relation::Holds, session_id, holds)}
             {membership_section(Relation::WaitsFor, session_id, waits)}
-            {untrack(|| waiting::waiting_section(session))}
             {ephemeral_section(own_znodes, session)}
         }
         .into_any(),
@@ -85,11 +83,27 @@ pub(crate) fn session_page(id: String) -> AnyView {
         )
     };
 
+    // A session has a name only while it has a znode, so the page keeps the last one. Without any
+    // znode, the host must not stand in for the name, because other clients may share it.
+    let identity = latest(move || session.read().as_ref()?.identity.clone());
+    let client = latest(move || {
+        let session = session.read();
+        let session = session.as_ref()?;
+        let address = session.client_info.client.as_deref();
+        let address = address.filter(|_| session.ephemerals > 0);
+        recorded_name(identity.read().as_deref(), address).map(str::to_owned)
+    });
+    let client_link = move || {
+        let href = router.href(Page::Client(client.get()?));
+        Some(
+            view! { <a class="button small" href=href data-testid="open-client">{icon(Icon::PERSON)} "Open client"</a> },
+        )
+    };
+
     let name = move || {
-        let name = session.read().as_ref().and_then(|session| {
-            identity_name(session.identity.as_deref()).or(session.client_info.client.clone())
-        });
-        name.unwrap_or_else(|| format!("Session {session_id}"))
+        let name = identity_name(identity.read().as_deref());
+        name.or_else(|| session.read().as_ref()?.client_info.client.clone())
+            .unwrap_or_else(|| format!("Session {session_id}"))
     };
 
     let title = view! { <h1 class="path-title session-title">{dynamic(name)}</h1> };
@@ -97,7 +111,7 @@ pub(crate) fn session_page(id: String) -> AnyView {
 
     view! {
         <section class="page scrolls" aria-label=id.clone() data-testid="session-page" data-session=id.clone()>
-            {detail_head(title, dynamic(waits_link), dynamic(facts))}
+            {detail_head(title, (dynamic(client_link), dynamic(waits_link)), dynamic(facts))}
             <div class="body session-body panels">
                 {dynamic(body)}
                 {last_section}

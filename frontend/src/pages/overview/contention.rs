@@ -12,7 +12,7 @@ use crate::components::{
 };
 use crate::format::{Level, escape_invisible, format_duration_seconds, format_number, or_unknown};
 use crate::lists::{LockLine, contention_lines};
-use crate::panels::cells::{blocked_waiters, holder_names, time_held};
+use crate::panels::cells::{blocked_waiters, blocker_or, holder_names, time_held};
 use crate::panels::heat::{heat_legend, heat_strip};
 use crate::panels::list::Row;
 use crate::panels::profile::Profile;
@@ -194,22 +194,16 @@ fn map_row(sources: Sources, entry: Entry) -> AnyView {
         }
         Entry::Client(name) => (
             name.clone(),
-            Page::Sessions,
+            Page::Client(name.clone()),
             (Memo::new(|_| Level::Ok), total_cell(name)),
         ),
     };
-    let filter = if page == Page::Sessions {
-        name.clone()
-    } else {
-        String::new()
-    };
-    let href = move || router.link(page.clone()).with("q", &filter).href();
 
     view! {
         <tr data-testid="contention-row" data-path=name.clone()>
             <td class="o-path mono">
                 <span class="o-mark">{dynamic(move || level_mark(level.get()))}</span>
-                <a class="row-link" href=href>{path_text(&escape_invisible(&name))}</a>
+                <a class="row-link" href=router.live_href(page)>{path_text(&escape_invisible(&name))}</a>
             </td>
             <td class="o-map">{heat_strip(name.clone())}</td>
             {cells}
@@ -238,8 +232,8 @@ fn share_cell(profile: Profile, path: ZnodePath, waiters: Memo<Option<u64>>) -> 
     view! { <td class="right num" data-label="Share" data-testid="share">{share}</td> }.into_any()
 }
 
-/// Returns the level of the lock's worst problem, and the cells of its row. If the lock is stuck or
-/// no cause is known, the row shows the current hold instead of a cause.
+/// Returns the level of the lock's worst problem, and the cells of its row. If the lock is stuck,
+/// the row shows the current hold instead of a cause.
 fn lock_cells(sources: Sources, path: ZnodePath) -> (Memo<Level>, AnyView) {
     let path = StoredValue::new(path);
     let lock: Row<Lock> = latest(move || {
@@ -257,11 +251,13 @@ fn lock_cells(sources: Sources, path: ZnodePath) -> (Memo<Level>, AnyView) {
     let cause = Memo::new(move |_| {
         Cause::of(sources.profile, &path.read_value()).filter(|_| !is_stuck.get())
     });
-    let has_hold =
-        move || cause.read().is_none() && lock.read().as_ref().is_some_and(|it| !it.is_free());
+    let is_free = move || lock.read().as_ref().is_some_and(Lock::is_free);
+    let has_hold = move || is_stuck.get() && !is_free();
     let hold = move || view! { <span class="cause quiet">"held for " {time_held(lock)}</span> };
 
-    let holders = move || or_unknown(lock.read().as_ref().map(holder_names));
+    let holders = blocker_or(lock, |lock| {
+        dynamic(move || or_unknown(lock.read().as_ref().map(holder_names))).into_any()
+    });
     let waiters = Memo::new(move |_| {
         let lock = lock.read();
         let known = lock.as_ref().filter(|lock| lock.waiters_are_known());
@@ -271,7 +267,7 @@ fn lock_cells(sources: Sources, path: ZnodePath) -> (Memo<Level>, AnyView) {
     let cells = view! {
         {share_cell(sources.profile, path.get_value(), waiters)}
         <td class="o-cause">{cause_text(cause)} {when(has_hold, hold)}</td>
-        <td class="o-who cut" data-label="Held by">{holders}</td>
+        <td class="o-who cut" data-label=move || (!is_free()).then_some("Held by")>{holders}</td>
         {waiter_cell(waiters)}
     };
     (level, cells.into_any())

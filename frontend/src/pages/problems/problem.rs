@@ -27,15 +27,15 @@ use crate::browser::{find_element, set_focus};
 use crate::components::{
     CopyButton, Icon, LinkSubject, configured_links, dynamic, error_state, evidence_links,
     finding_list, finding_note, footnote, icon, level_class, level_mark, local_and_utc,
-    local_seconds, mute_pill, problem_level, prose, session_link, short_time, skeleton,
-    watches_link, when,
+    local_seconds, mute_pill, named_client_link, problem_level, prose, session_link, short_time,
+    skeleton, watches_link, when,
 };
-use crate::format::{Level, UNKNOWN, format_preview, location_facts};
+use crate::format::{Level, NamedClient, UNKNOWN, format_preview, location_facts};
 use crate::panels::events::action_line;
 use crate::panels::problem::headline::recap_or_headline;
 use crate::panels::problem::parts::{
-    ProblemMemo, fix_actions, incident_key, is_newest, kind_buttons, page_of, problem_name,
-    problem_part, problem_subject, scope_link, scope_page, state_pill,
+    ProblemMemo, fix_actions, incident_key, is_newest, kind_buttons, named_client, page_of,
+    problem_name, problem_part, problem_subject, scope_link, scope_page, state_pill,
 };
 use crate::panels::problem::timeline;
 use crate::panels::problem::tools::{permalink, problem_tools};
@@ -553,23 +553,24 @@ fn blocker_panel(problem: ProblemMemo) -> AnyView {
 fn client_facts(client: &ProblemClient) -> Vec<AnyView> {
     let label = client.label();
     let address = client.address.clone().filter(|address| *address != label);
-    let session = client.session.map(|session| session.to_string());
 
     let mut facts = vec![fact("Client", client_link(client))];
     let places = location_facts(client.location.as_deref(), &label).into_iter();
     facts.extend(places.map(|(label, value)| fact(label, copyable(value, "name"))));
     facts.extend(address.map(|address| fact("Address", copyable(address, "address"))));
-    facts.extend(session.map(|session| fact("Session", copyable(session, "session"))));
+    facts.extend(client.session.map(|session| {
+        let session = session.to_string();
+        let href = expect_context::<Router>().live_href(Page::Session(session.clone()));
+        let link = view! { <a class="link mono" href=href>{session.clone()}</a> <CopyButton value=session what="session"/> };
+        fact("Session", link.into_any())
+    }));
     facts
 }
 
 fn client_link(client: &ProblemClient) -> AnyView {
-    match client.session {
-        Some(session) => session_link(
-            session,
-            client.name.as_deref().or(client.address.as_deref()),
-        ),
-        None => client.label().into_any(),
+    match (named_client(client), client.session) {
+        (NamedClient { name: None, .. }, Some(session)) => session_link(session, None),
+        (client, _) => named_client_link(client),
     }
 }
 

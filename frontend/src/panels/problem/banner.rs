@@ -8,7 +8,7 @@ use crate::components::{
     level_name, mute_pill, problem_level, when,
 };
 use crate::format::Level;
-use crate::panels::problem::headline::{headline, headline_detail, names_path};
+use crate::panels::problem::headline::{BlockerAs, headline, headline_detail, names_path};
 use crate::panels::problem::parts::{
     ProblemMemo, main_action, normal_button, page_of, problem_name, problem_part, problem_subject,
 };
@@ -53,7 +53,7 @@ pub(crate) fn problem_banner() -> AnyView {
             <section class=class aria-label="Worst problem" data-testid="problem-banner">
                 <div class="banner-text">
                     <p class="banner-kind">{kind()}</p>
-                    {headline(worst)}
+                    {headline(worst, BlockerAs::Link)}
                     {headline_detail(worst)}
                     {dynamic(move || finding_note(&worst.read().as_ref()?.finding))}
                 </div>

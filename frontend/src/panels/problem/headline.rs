@@ -9,26 +9,35 @@ use zooscope_protocol::history::problem::ProblemRow;
 use zooscope_protocol::text::duration::Elapsed;
 
 use crate::components::{
-    duration, level_mark, mute_pill, problem_level, prose, when, wrapping_code,
+    duration, level_mark, mute_pill, named_client_link, problem_level, prose, when, wrapping_code,
 };
 use crate::format::{Level, TextPart, format_number, split_timestamps};
-use crate::panels::problem::parts::{ProblemMemo, page_of, problem_part};
+use crate::panels::problem::parts::{ProblemMemo, named_client, page_of, problem_part};
 use crate::router::Router;
 use crate::state::OpenProblems;
 
+/// How a sentence shows the client that is to blame.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum BlockerAs {
+    Link,
+    /// The sentence is inside a link, which cannot contain another one.
+    Text,
+}
+
 /// Renders the headline of a problem, or its name if it has no headline.
-pub(crate) fn headline(problem: ProblemMemo) -> AnyView {
+pub(crate) fn headline(problem: ProblemMemo, blocker: BlockerAs) -> AnyView {
     let phrases = |problem: &ProblemRow| match problem.summary.headline.as_slice() {
         [] => vec![problem.finding.code().title().into()],
         headline => headline.to_vec(),
     };
 
-    view! { <p class="headline">{sentence(problem, phrases)}</p> }.into_any()
+    view! { <p class="headline">{sentence(problem, phrases, blocker)}</p> }.into_any()
 }
 
 pub(crate) fn headline_detail(problem: ProblemMemo) -> AnyView {
     let phrases = |problem: &ProblemRow| problem.summary.detail.clone();
-    view! { <p class="headline-detail">{sentence(problem, phrases)}</p> }.into_any()
+    view! { <p class="headline-detail">{sentence(problem, phrases, BlockerAs::Link)}</p> }
+        .into_any()
 }
 
 pub(crate) fn recap_or_headline(problem: ProblemMemo) -> AnyView {
@@ -37,10 +46,10 @@ pub(crate) fn recap_or_headline(problem: ProblemMemo) -> AnyView {
         |problem| problem.recap.is_empty(),
         move |is_empty| {
             if is_empty {
-                return (headline(problem), headline_detail(problem)).into_any();
+                return (headline(problem, BlockerAs::Link), headline_detail(problem)).into_any();
             }
 
-            let recap = sentence(problem, |problem| problem.recap.clone());
+            let recap = sentence(problem, |problem| problem.recap.clone(), BlockerAs::Link);
             view! { <p class="headline recap">{recap}</p> }.into_any()
         },
     )
@@ -70,7 +79,7 @@ pub(crate) fn session_headline(session: SessionId) -> AnyView {
         view! {
             <div class="session-problem" data-testid="session-problem">
                 {problem_part(problem, problem_level, |level| level_mark(level).into_any())}
-                <div class="problem-answer">{headline(problem)} {headline_detail(problem)}</div>
+                <div class="problem-answer">{headline(problem, BlockerAs::Link)} {headline_detail(problem)}</div>
                 {mute_pill(problem)}
                 <a class="button small" href=href>"Open problem"</a>
             </div>
@@ -85,7 +94,11 @@ pub(crate) fn names_path(problem: &ProblemRow) -> bool {
     phrases.any(|phrase| matches!(phrase, Phrase::Path(_)))
 }
 
-fn sentence(problem: ProblemMemo, select: fn(&ProblemRow) -> Vec<Phrase>) -> AnyView {
+fn sentence(
+    problem: ProblemMemo,
+    select: fn(&ProblemRow) -> Vec<Phrase>,
+    blocker: BlockerAs,
+) -> AnyView {
     let level = move || problem.read().as_ref().map_or(Level::Ok, problem_level);
     let time = move |testid: &'static str, elapsed: Elapsed| {
         view! { <strong data-testid=testid>{duration(move || Some(elapsed), level)}</strong> }
@@ -94,7 +107,13 @@ fn sentence(problem: ProblemMemo, select: fn(&ProblemRow) -> Vec<Phrase>) -> Any
 
     let render = move |phrase: Phrase| match phrase {
         Phrase::Text(text) => words(&text),
-        Phrase::Blocker(name) => {
+        Phrase::Blocker(label) => {
+            let client = problem.with_untracked(|problem| {
+                let problem = problem.as_ref().filter(|_| blocker == BlockerAs::Link)?;
+                let clients = problem.blocking_client.iter().chain(&problem.clients);
+                clients.map(named_client).find(|it| it.label == label)
+            });
+            let name = client.map_or_else(|| label.into_any(), named_client_link);
             view! { <strong class="hyphenated" data-testid="blocker">{name}</strong> }.into_any()
         }
         Phrase::Path(path) => {

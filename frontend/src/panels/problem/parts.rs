@@ -6,7 +6,7 @@ use zooscope_protocol::api::request::ProblemRequest;
 use zooscope_protocol::finding::{FixKind, HarmLevel};
 use zooscope_protocol::history::problem::DismissRequest;
 use zooscope_protocol::history::problem::{
-    DISMISSED, ENDED_BY_SETTING, Fix, ProblemKey, ProblemRow, ProblemState,
+    DISMISSED, ENDED_BY_SETTING, Fix, ProblemClient, ProblemKey, ProblemRow, ProblemState,
 };
 use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{FindingCode, FindingScope, Permission, ZnodePath};
@@ -15,7 +15,7 @@ use crate::components::{
     Icon, SettingStart, copy_text, duration, dynamic, election_buttons, fix_button, guarded_button,
     guess_buttons, icon, level_pill, name_text, path_text, problem_level, setting_button, text_of,
 };
-use crate::format::{Level, UNKNOWN, format_number, identity_name};
+use crate::format::{Level, NamedClient, UNKNOWN, format_number, identity_name};
 use crate::panels::selection::left_over_button;
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, OpenProblems, Permissions, Toasts};
@@ -116,12 +116,26 @@ pub(crate) fn problem_subject(problem: ProblemMemo) -> AnyView {
     })
 }
 
-pub(crate) fn problem_blocker(problem: ProblemMemo) -> AnyView {
-    let name = |problem: &ProblemRow| identity_name(problem.blocker.as_deref());
+pub(crate) fn named_client(client: &ProblemClient) -> NamedClient {
+    let (name, address) = (client.name.as_deref(), client.address.as_deref());
+    NamedClient::new(client.label(), name, address)
+}
 
-    problem_part(problem, name, |name| match name {
-        Some(name) => name_text(&name).into_any(),
-        None => UNKNOWN.into_any(),
+pub(crate) fn problem_blocker(problem: ProblemMemo) -> AnyView {
+    let router = expect_context::<Router>();
+    let names = |problem: &ProblemRow| {
+        let client = problem.blocking_client.as_ref().map(named_client);
+        let name = client.and_then(|client| client.name);
+        (identity_name(problem.blocker.as_deref()), name)
+    };
+
+    problem_part(problem, names, move |names| match names {
+        (Some(label), Some(name)) => {
+            let href = router.live_href(Page::Client(name));
+            view! { <a class="link client-link" href=href>{name_text(&label)}</a> }.into_any()
+        }
+        (Some(label), None) => name_text(&label).into_any(),
+        (None, _) => UNKNOWN.into_any(),
     })
 }
 

@@ -9,8 +9,8 @@ use zooscope_protocol::{Finding, FindingCode, Lock, LockKind, ZnodePath};
 use super::Slowness;
 use crate::components::{
     Icon, LinkSubject, RELEASE, application_chip, configured_links, duration, dynamic, icon,
-    level_class, level_mark, level_of, mute_pill, path_links, recipe_facts, release_lock,
-    settings_button, when,
+    level_class, level_mark, level_of, mute_pill, named_client_link, path_links, recipe_facts,
+    release_lock, settings_button, when,
 };
 use crate::format::{Level, format_duration_seconds, format_latency};
 use crate::panels::cells::places_beside_name;
@@ -157,10 +157,13 @@ fn present_state(state: LockState) -> AnyView {
 
     let part = move |part| match part {
         HeadlinePart::Words(words) => words.into_any(),
-        HeadlinePart::Holder(name) => view! { <span class="client">{name}</span> }.into_any(),
-        HeadlinePart::Blocker(name) => {
+        HeadlinePart::Holder(client) => {
+            view! { <span class="client">{named_client_link(client)}</span> }.into_any()
+        }
+        HeadlinePart::Blocker(client) => {
             let class = move || format!("client {}", level_class(blocker_level.get()));
-            view! { <span class=class data-testid="blocker">{name}</span> }.into_any()
+            view! { <span class=class data-testid="blocker">{named_client_link(client)}</span> }
+                .into_any()
         }
         HeadlinePart::WaiterCount(count) => {
             view! { <span data-testid="waiter-count">{count}</span> }.into_any()
@@ -175,13 +178,17 @@ fn present_state(state: LockState) -> AnyView {
 }
 
 /// Renders the holder and the number of waiters in small print, for a page whose headline says why
-/// the lock is slow.
+/// the lock is slow. It renders nothing for a past moment, whose headline already has them.
 pub(super) fn present_line(state: LockState) -> AnyView {
     let held = Memo::new(move |_| state.lock.read().as_ref()?.time_held());
     let hold = move || view! { " · held for " {duration(move || held.get(), || Level::Ok)} };
 
-    view! { <span class="num" data-testid="present-line">{present_state(state)} {when(move || held.get().is_some(), hold)}</span> }
-        .into_any()
+    let cluster = expect_context::<ClusterState>();
+    let now = move || (!cluster.is_outdated() && !shows_files()).then_some("Now: ");
+    let line = move || {
+        view! { <span class="num" data-testid="present-line">{dynamic(now)} {present_state(state)} {when(move || held.get().is_some(), hold)}</span> }
+    };
+    when(move || state.clock.moment.get().is_none(), line).into_any()
 }
 
 pub(super) fn headline(state: LockState, slowness: Slowness) -> AnyView {
@@ -195,7 +202,10 @@ pub(super) fn headline(state: LockState, slowness: Slowness) -> AnyView {
         ..
     } = slowness;
 
-    let is_slow = Memo::new(move |_| story.read().is_some());
+    // At a past moment the question is who held the lock, so the explanation comes second.
+    let is_explained = move || story.read().is_some();
+    let is_past = move || state.clock.moment.get().is_some();
+    let is_slow = Memo::new(move |_| is_explained() && !is_past());
     let level = Memo::new(move |_| {
         let levels = problem_pills(state).into_iter().map(|pill| pill.level);
         let has_slowed = story
@@ -207,11 +217,20 @@ pub(super) fn headline(state: LockState, slowness: Slowness) -> AnyView {
             .max()
             .unwrap_or(Level::Ok)
     });
-    let answer = move || match is_slow.get() {
-        true => untrack(|| slow_answer(story)),
-        false => untrack(|| {
-            view! { <p class="lock-headline" data-testid="lock-headline">{present_state(state)}</p> }.into_any()
-        }),
+
+    // The explanation may name another client than the holder, so the holder's host and session
+    // never follow it. The wide timeline has the present line at its foot.
+    let slow = move || {
+        let line = move || view! { <p class="lock-facts">{present_line(state)}</p> };
+        (slow_answer(story), when(move || !is_wide.get(), line))
+    };
+    let held = move || {
+        let explanation = move || view! { <div class="second-answer">{slow_answer(story)}</div> };
+        view! {
+            <p class="lock-headline" data-testid="lock-headline">{present_state(state)}</p>
+            {hold_facts(state, profile)}
+            {when(is_explained, explanation)}
+        }
     };
 
     let symbol = move || match kind.get() {
@@ -225,7 +244,7 @@ pub(super) fn headline(state: LockState, slowness: Slowness) -> AnyView {
     let holder = Memo::new(move |_| lock.read().as_ref()?.holders.first().cloned());
     let has_button = move || {
         let is_single = lock.read().as_ref().is_some_and(|lock| lock.held_by <= 1);
-        kind.get() != LockKind::Group && is_single && !(is_slow.get() && is_wide.get())
+        kind.get() != LockKind::Group && is_single && !is_explained()
     };
     let is_urgent = move || blame.read().severity.is_some() && blame.read().are_waiters_blocked;
 
@@ -233,8 +252,8 @@ pub(super) fn headline(state: LockState, slowness: Slowness) -> AnyView {
         <div class="lock-head">
             <span class=move || format!("emblem level-{}", level_class(level.get()))>{dynamic(symbol)}</span>
             <div class="lock-answer">
-                {dynamic(answer)}
-                {when(move || !is_slow.get() || !is_wide.get(), move || hold_facts(state, profile))}
+                {when(move || is_slow.get(), slow)}
+                {when(move || !is_slow.get(), held)}
             </div>
             <div class="lock-action" class:urgent=is_urgent>
                 {when(has_button, move || release_lock(RELEASE, lock, holder))}

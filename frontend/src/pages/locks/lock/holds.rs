@@ -7,9 +7,12 @@ use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_protocol::history::{LockTimeline, RecordedContender};
 
 use crate::components::{
-    Lines, ListHandle, dynamic, footnote, latest, local_time, rows_box, short_time, text_of, when,
+    Lines, ListHandle, dynamic, footnote, latest, local_time, named_client_link, rows_box,
+    short_time, text_of, when,
 };
-use crate::format::{UNKNOWN, contender_name, escape_invisible, format_duration, format_latency};
+use crate::format::{
+    NamedClient, UNKNOWN, contender_name, escape_invisible, format_duration, format_latency,
+};
 use crate::panels::lanes::LockState;
 use crate::panels::list::{Column, Row, Table, cells, column_titles, grid, row_attributes};
 use crate::router::Router;
@@ -22,9 +25,7 @@ const MAX_AUDIT_DELAY_MS: i64 = 60_000;
 const MAX_AUDIT_ENTRIES: u32 = 200;
 
 const COLUMNS: &[Column<Row<RecordedContender>>] = &[
-    Column::new("c-who fill", "Client", |contender| {
-        text_of(contender, contender_name).into_any()
-    }),
+    Column::new("c-who fill", "Client", client_cell),
     Column::new("c-when num", "Queued", |contender| {
         text_of(contender, |contender| short_time(contender.joined)).into_any()
     }),
@@ -133,6 +134,20 @@ pub(super) fn recorded_holds(state: LockState, path: String) -> AnyView {
         </details>
     }
     .into_any()
+}
+
+fn client_cell(contender: Row<RecordedContender>) -> AnyView {
+    let client = Memo::new(move |_| {
+        let contender = contender.read();
+        let contender = contender.as_ref()?;
+        let (identity, address) = (contender.identity.as_deref(), contender.client.as_deref());
+        Some(NamedClient::new(
+            contender_name(contender),
+            identity,
+            address,
+        ))
+    });
+    dynamic(move || client.get().map(named_client_link)).into_any()
 }
 
 /// Warns that a holder whose session has expired may still be working.
