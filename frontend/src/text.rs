@@ -286,6 +286,19 @@ pub fn not_searched(found: &SearchPage) -> Option<String> {
     ))
 }
 
+/// Says that a search has found nothing, and what it has not searched.
+pub fn no_results(found: &SearchPage) -> String {
+    let headline = match found.truncated {
+        0 => "No results",
+        _ => "No results in names and in the first 4 KiB of data",
+    };
+
+    match not_searched(found) {
+        Some(note) => format!("{headline}. {}", crate::text::plain(&note)),
+        None => headline.to_owned(),
+    }
+}
+
 pub fn partly_searched(count: u64) -> String {
     let large = many(
         count,

@@ -268,7 +268,9 @@ async fn hints_commands_and_completion_guide_the_user() {
         .await;
     open_finder(&browser).await;
     browser.fill("finder", "create /app").await;
-    browser.wait_for_exact_text("#found", "No results").await;
+    browser
+        .wait_for_text("#found li:first-child", "No results")
+        .await;
     browser.close().await;
 }
 

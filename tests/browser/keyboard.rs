@@ -228,7 +228,9 @@ async fn find_lock(browser: &Browser) {
     browser.fill("finder", "/keyboard").await;
     browser.wait_for_text("#found", "/keyboard\nTree").await;
     browser.fill("finder", "/keyboard/nothing").await;
-    browser.wait_for_exact_text("#found", "No results").await;
+    browser
+        .wait_for_text("#found li:first-child", "No results")
+        .await;
     browser.fill("finder", "keyboard/lock").await;
     browser.wait_for_text("#found", LOCK).await;
     browser.press_key(Key::Enter).await;

@@ -99,7 +99,14 @@ pub(crate) async fn znode_is_found_by_keyboard_and_link() {
     let large = [&[b'x'; 5_000][..], b"needle"].concat();
     zookeeper::put(&client, "/config/large", &large).await;
     fixture.console.wait_for_version("/config/large", 0).await;
-    browser.fill("filter", "needle").await;
+    open_screen(&browser, &fixture.console, "overview").await;
+    open_finder(&browser).await;
+    browser.type_keys("needle").await;
+    browser
+        .wait_for_texts("#found", &["first 4 KiB", "Search all data…"])
+        .await;
+    browser.screenshot("finder-large-znodes").await;
+    browser.press_key(Key::Enter).await;
     browser.wait_for_text(ALL_DATA, "1 large znode").await;
     tab_to(&browser, ALL_DATA).await;
     browser.press_key(Key::Enter).await;
@@ -108,6 +115,19 @@ pub(crate) async fn znode_is_found_by_keyboard_and_link() {
 
     browser.fill("filter", "size:many").await;
     browser.wait_for_text(ERROR, "Character 1").await;
+
+    // Both the completion and the search find a partly typed path.
+    open_finder(&browser).await;
+    browser.type_keys("/config/imp").await;
+    browser.wait_for_text("#found", "All results").await;
+    assert_eq!(browser.count("#found [title='/config/importer']").await, 1);
+
+    // Enter does not wait for the results, as after a paste.
+    browser.fill("finder", "").await;
+    browser
+        .type_keys(&format!("/config/billing{}", Key::Enter))
+        .await;
+    wait_for_shown(&browser, "billing:8443").await;
 
     // The browser logs the refused request.
     browser.ignore_failed_requests("/search");

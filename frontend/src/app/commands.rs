@@ -50,6 +50,8 @@ static TOPICS: [Topic; 5] = [
 #[derive(Clone, PartialEq)]
 pub(super) enum Command {
     Open(Page),
+    /// Opens the Search page with this query.
+    Search(String),
     /// Rewinds the page by this many milliseconds.
     Rewind(i64),
     GoLive,
@@ -79,7 +81,7 @@ pub(super) struct Offer {
 }
 
 impl Offer {
-    fn new(label: impl Into<String>, command: Command) -> Self {
+    pub(super) fn new(label: impl Into<String>, command: Command) -> Self {
         Self {
             label: label.into(),
             command,
@@ -216,6 +218,10 @@ impl Commands {
     pub(super) fn run(self, command: Command) {
         match command {
             Command::Open(page) => self.router.open_page(page),
+            Command::Search(query) => {
+                let route = untrack(|| self.router.link(Page::Search));
+                self.router.navigate(route.with("q", &query));
+            }
             Command::Rewind(millis) => {
                 let present = untrack(|| self.stream.clock.present());
                 self.rewind

@@ -14,7 +14,7 @@ use crate::browser::{scoped_timeout, set_focus};
 use crate::components::{Icon, PathSyntax, dynamic, follow_suggestions, icon, path_text, when};
 use crate::pages::tree::dialog_view;
 use crate::pages::tree::search::excerpt;
-use crate::router::{Page, Router};
+use crate::router::Page;
 use crate::state::{ClusterState, SavedPaths, ZnodeSearch, use_view, views};
 use crate::text;
 
@@ -22,7 +22,8 @@ const MAX_RESULTS_PER_KIND: u32 = 6;
 const MAX_CHARS_BEFORE_MATCH: usize = 8;
 /// The server is asked only after this pause in typing.
 const TYPING_PAUSE: Duration = Duration::from_millis(120);
-const ALL_RESULTS: &str = "All results";
+/// The kind of the row that continues the search on the Search page.
+const SEARCH_KIND: &str = "Search";
 
 #[derive(Clone, PartialEq)]
 struct SearchResult {
@@ -65,6 +66,21 @@ impl SearchResult {
         }
     }
 
+    fn of_deletion(path: &ZnodePath) -> Self {
+        Self {
+            command: Command::Search(format!("path:{path}")),
+            ..Self::of_saved_path("Deleted", path)
+        }
+    }
+
+    fn of_search_page(label: &str, query: &str) -> Self {
+        let offer = Offer::new(label, Command::Search(query.to_owned()));
+        Self {
+            kind: Some(SEARCH_KIND),
+            ..Self::new(offer)
+        }
+    }
+
     fn of_saved_path(kind: &'static str, path: &ZnodePath) -> Self {
         Self {
             kind: Some(kind),
@@ -93,13 +109,15 @@ impl SearchResult {
         }
 
         match &self.command {
-            // Only a deleted znode has a path that opens the Search page instead of the tree.
-            Command::Open(Page::Search) if self.is_path => "Deleted",
             Command::Open(page) if page.place().name() == self.label => "Page",
             Command::Open(page) if page.name() == self.label => page.place().name(),
             Command::Open(page) => page.name(),
             _ => "Command",
         }
+    }
+
+    fn is_search_page(&self) -> bool {
+        self.kind == Some(SEARCH_KIND)
     }
 
     /// Whether the label contains `text`, which must be in lower case.
@@ -125,7 +143,6 @@ fn shorten_start(mut excerpt: Excerpt) -> Excerpt {
 #[derive(Clone, Copy)]
 struct Finder {
     commands: Commands,
-    router: Router,
     input: NodeRef<Input>,
     query: RwSignal<String>,
     settled_query: Memo<String>,
@@ -133,11 +150,12 @@ struct Finder {
     znodes: ZnodeSearch,
     results: Memo<Vec<SearchResult>>,
     selected: RwSignal<usize>,
+    /// Whether Enter was pressed before the query had a result, as happens right after a paste.
+    is_enter_pending: RwSignal<bool>,
 }
 
 impl Finder {
     fn new() -> Self {
-        let router = expect_context::<Router>();
         let query = RwSignal::new(String::new());
 
         let settled_query = settled(query);
@@ -149,7 +167,6 @@ impl Finder {
 
         Self {
             commands,
-            router,
             input: NodeRef::new(),
             query,
             settled_query,
@@ -157,13 +174,30 @@ impl Finder {
             znodes,
             results: follow_results(query, settled_query, commands, znodes),
             selected: RwSignal::new(0),
+            is_enter_pending: RwSignal::new(false),
         }
+    }
+
+    /// Whether the results may still be those of an earlier query. Reactive.
+    fn is_typing(self) -> bool {
+        *self.settled_query.read() != self.query.read().trim()
+    }
+
+    /// Opens the first result for an early Enter. It waits for a pause, because the results of
+    /// several sources arrive one after the other.
+    fn open_late_result(self) {
+        Effect::new(move || {
+            if self.is_enter_pending.get() && !self.is_typing() && !self.results.read().is_empty() {
+                scoped_timeout(move || self.open_result(0), TYPING_PAUSE);
+            }
+        });
     }
 
     fn close(self) {
         self.has_focus.set(false);
         self.query.set(String::new());
         self.selected.set(0);
+        self.is_enter_pending.set(false);
 
         if let Some(input) = self.input.get_untracked() {
             let _ = input.blur();
@@ -172,27 +206,12 @@ impl Finder {
 
     fn open_result(self, index: usize) {
         let result = self.results.read_untracked().get(index).cloned();
-        let Some((result, route)) = result.zip(self.router.route_untracked()) else {
-            return;
+        let Some(result) = result else {
+            return self.is_enter_pending.set(true);
         };
 
-        let query = self.query.get_untracked();
         self.close();
-
-        match result.command {
-            Command::Open(Page::Search) if result.is_path => {
-                self.router.navigate(
-                    route
-                        .link(Page::Search)
-                        .with("q", &format!("path:{}", result.label)),
-                );
-            }
-            Command::Open(Page::Search) if result.label == ALL_RESULTS => {
-                self.router
-                    .navigate(route.link(Page::Search).with("q", query.trim()));
-            }
-            command => self.commands.run(command),
-        }
+        self.commands.run(result.command);
     }
 
     fn handle_key(self, event: &web_sys::KeyboardEvent) {
@@ -224,10 +243,12 @@ pub(crate) fn GlobalSearch() -> impl IntoView {
         query,
         has_focus,
         selected,
+        is_enter_pending,
         ..
     } = finder;
 
     focus_on_ctrl_k(input);
+    finder.open_late_result();
 
     let dialogs = finder.commands.dialog;
     let dialog = move || {
@@ -254,9 +275,13 @@ pub(crate) fn GlobalSearch() -> impl IntoView {
                     on:input=move |event| {
                         query.set(event_target_value(&event));
                         selected.set(0);
+                        is_enter_pending.set(false);
                     }
                     on:focus=move |_| has_focus.set(true)
-                    on:blur=move |_| has_focus.set(false)
+                    on:blur=move |_| {
+                        has_focus.set(false);
+                        is_enter_pending.set(false);
+                    }
                     on:keydown=move |event| finder.handle_key(&event)
                 /> <kbd>"Ctrl K"</kbd>
             </label>
@@ -356,27 +381,42 @@ fn follow_results(
             results.extend(found.filter(|result| result.contains(&text)));
         });
 
-        let paths = completions.read();
-        let paths = paths.iter().filter_map(|path| ZnodePath::parse(path).ok());
+        let completions = completions.read();
+        let paths = completions.iter().flat_map(|path| ZnodePath::parse(path));
         results
             .extend(paths.map(|path| SearchResult::of_path(|path| Page::Tree(Some(path)), &path)));
 
         let found = znodes.found.read();
-        results.extend(found.items.iter().map(SearchResult::of_znode));
+        let is_new =
+            |found: &&SearchMatch| completions.iter().all(|path| path != found.path.as_str());
+        results.extend(
+            found
+                .items
+                .iter()
+                .filter(is_new)
+                .map(SearchResult::of_znode),
+        );
         znodes.deleted.value(|deleted| {
-            results.extend(
-                deleted
-                    .iter()
-                    .map(|deletion| SearchResult::of_path(|_| Page::Search, &deletion.path)),
-            );
+            let paths = deleted.iter().map(|deletion| &deletion.path);
+            results.extend(paths.map(SearchResult::of_deletion));
         });
+
+        // Only the Search page can search all data of large znodes.
         if !found.items.is_empty() {
-            results.push(SearchResult::of_page(Page::Search, ALL_RESULTS.to_owned()));
+            results.push(SearchResult::of_search_page(
+                "All results",
+                &settled_query.read(),
+            ));
+        } else if found.truncated > 0 && !znodes.is_running() {
+            results.push(SearchResult::of_search_page(
+                "Search all data…",
+                &settled_query.read(),
+            ));
         }
 
         // Enter must not open what was found for an earlier query.
         if *settled_query.read() != query.read().trim() {
-            results.retain(|result| result.contains(&text));
+            results.retain(|result| !result.is_search_page() && result.contains(&text));
         }
 
         let offers = commands.offers(&query.read());
@@ -413,26 +453,26 @@ fn result_list(finder: Finder) -> impl IntoView {
             .collect_view()
     };
 
-    let is_typing = move || *finder.settled_query.read() != finder.query.read().trim();
     let empty_text = move || match finder.znodes.error.get() {
         Some(error) => text::plain(&error),
-        None if is_typing() || finder.znodes.is_running() => "Searching…".to_owned(),
+        None if finder.is_typing() || finder.znodes.is_running() => "Searching…".to_owned(),
         None if cluster.thinned().is_some() => text::THINNED_NOTE.to_owned(),
         None if !cluster.has_evidence.get() => text::NO_EVIDENCE_NOTE.to_owned(),
-        None => match finder.znodes.found.with(text::not_searched) {
-            Some(note) => format!("No results. {}", text::plain(&note)),
-            None => "No results".to_owned(),
-        },
+        None => finder.znodes.found.with(text::no_results),
     };
 
     let empty_row = move || {
-        let is_empty = finder.results.with(Vec::is_empty);
-        is_empty.then(|| view! { <li class="quiet">{empty_text()}</li> })
+        let is_empty = finder
+            .results
+            .read()
+            .iter()
+            .all(SearchResult::is_search_page);
+        is_empty.then(|| view! { <li class="quiet found-note">{empty_text()}</li> })
     };
 
     view! {
         <ul class="found" id="found" role="listbox" aria-label="Search">
-            {dynamic(rows)} {dynamic(empty_row)}
+            {dynamic(empty_row)} {dynamic(rows)}
         </ul>
     }
 }
