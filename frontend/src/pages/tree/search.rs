@@ -29,7 +29,10 @@ const TERMS: [(&str, &str); 16] = [
     ),
     ("gateway/datasource", "The path contains this part"),
     ("\"max size\"", "Name or data contains the phrase"),
-    (r"/node-\d+/", "Name or data matches the regular expression"),
+    (
+        r"/node-\d+/",
+        "Name or data matches the regular expression, in any case",
+    ),
     ("name:lock", "Name contains the word"),
     ("data:10.0.0.7", "Data contains the word"),
     ("pool.size>10", "A field of JSON has such a value"),

@@ -48,7 +48,7 @@ struct TextTerm {
     in_names: bool,
     in_data: bool,
     /// Whether the term may match the name of an ancestor instead of the znode itself. This is true
-    /// for plain words.
+    /// for a term without `name:` or `data:`.
     in_ancestors: bool,
     /// The term as a part of a path. Set only for a word that contains a slash.
     path_part: Option<PathPart>,
@@ -327,9 +327,7 @@ impl SearchQuery {
 
         match term {
             Term::Word(place, word) => self.texts.push(TextTerm::word(place, word)?),
-            Term::Regex(place, regex) => self
-                .texts
-                .push(TextTerm::new(place, compile(regex, false)?)),
+            Term::Regex(place, regex) => self.texts.push(TextTerm::new(place, regex)?),
             Term::Field(field, text) => self.texts.push(TextTerm {
                 field: Some(field),
                 ..TextTerm::word(Place::Anywhere, text)?
@@ -400,23 +398,24 @@ impl SearchQuery {
 }
 
 impl TextTerm {
-    fn new(place: Place, pattern: Regex) -> Self {
-        Self {
-            pattern,
+    /// A regular expression matches like a word, in any case and in ancestors, because a part of a
+    /// path such as `/datasource/` has the same form.
+    fn new(place: Place, pattern: &str) -> Result<Self, String> {
+        Ok(Self {
+            pattern: compile(pattern, true)?,
             in_names: place != Place::Data,
             in_data: place != Place::Name,
-            in_ancestors: false,
+            in_ancestors: place == Place::Anywhere,
             path_part: None,
             field: None,
-        }
+        })
     }
 
     fn word(place: Place, word: &str) -> Result<Self, String> {
         let is_plain = place == Place::Anywhere;
         Ok(Self {
-            in_ancestors: is_plain,
             path_part: is_plain.then(|| PathPart::parse(word)).flatten(),
-            ..Self::new(place, compile(&word_pattern(word), true)?)
+            ..Self::new(place, &word_pattern(word))?
         })
     }
 

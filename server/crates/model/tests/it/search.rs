@@ -233,6 +233,8 @@ fn words_and_parts_match_several_segments() {
         ("/config/prod/payment-gateway pool", &wanted),
         ("prod payment", &["/config/prod/payment-gateway"]),
         ("prod/orders/", &["/config/prod/orders"]),
+        ("prod /payment-gateway/ /maxpoolsize/", &wanted),
+        ("/(?-i)maxpoolsize/", &[]),
         ("prod/db", &[]),
         ("name:prod pool", &[]),
         ("prod staging pool", &[]),
