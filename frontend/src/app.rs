@@ -214,10 +214,15 @@ fn provide_state() {
 fn open_review() -> impl IntoView {
     let reviews = expect_context::<Reviews>();
 
-    dynamic(move || {
+    let transfer = dynamic(move || {
+        let draft = reviews.transfer.get()?;
+        Some(untrack(|| pages::tree::transfer::transfer_dialog(draft)))
+    });
+    let review = dynamic(move || {
         let review = reviews.open.get()?;
         Some(untrack(|| review_dialog(review)))
-    })
+    });
+    (transfer, review)
 }
 
 /// Returns a memo with the message for a URL that names an unknown cluster. It is `None` unless the

@@ -164,7 +164,38 @@ async fn export_is_imported_and_the_import_undone() {
         Vec::from_iter(left.keys()),
         ["/import/target", "/import/target/kept"]
     );
+
+    client
+        .set_data("/import/app/a/b", b"changed", None)
+        .await
+        .unwrap();
+    fixture.console.wait_for_version("/import/app/a/b", 1).await;
+    open_screen(&browser, &fixture.console, "tree?path=/import/app").await;
+    replace_after_refusal(&browser, &whole).await;
+    let (data, _) = client.get_data("/import/app/a/b").await.unwrap();
+    assert_eq!(data, b"exported");
     browser.close().await;
+}
+
+/// An import with nothing new to write leads back to its options, and keeps its file.
+async fn replace_after_refusal(browser: &Browser, file: &Path) {
+    browser.click_selector(MENU_BUTTON).await;
+    browser.click("znode-import").await;
+    upload(browser, file).await;
+    browser.find("[data-testid=transfer-review]:enabled").await;
+    browser.click("transfer-review").await;
+    browser
+        .wait_for_text("[data-testid=plan-refused]", "nothing to write")
+        .await;
+    browser.screenshot("import-nothing-new").await;
+    // The browser logs the refusal.
+    browser.clear_console_errors().await;
+
+    browser.click("plan-options").await;
+    choose(browser, "transfer-different", "replace").await;
+    browser.screenshot("import-again").await;
+    browser.click("transfer-review").await;
+    run_job(browser).await;
 }
 
 #[tokio::test]

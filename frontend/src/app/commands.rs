@@ -15,12 +15,11 @@ use super::FrameDialogs;
 use crate::app::cluster_switch::route_in;
 use crate::components::copy_page_link;
 use crate::pages::tree::TreeDialog;
-use crate::pages::tree::transfer::TransferDraft;
 use crate::panels::problem::parts::{copy_report, incident_key, scope_page};
 use crate::panels::problem::subject::sole_subject;
 use crate::router::{Audience, Page, Place, Router};
 use crate::state::{
-    ClusterState, OpenProblems, Reviews, Rewind, Stream, Theme, Toasts, ViewHandle,
+    ClusterState, OpenProblems, Reviews, Rewind, Stream, Theme, Toasts, TransferDraft, ViewHandle,
     expected_member, shows_files, use_view, views,
 };
 use crate::text;
@@ -63,6 +62,7 @@ pub(super) enum Command {
     Help,
     Invite,
     OpenDialog(TreeDialog),
+    Import(ZnodePath),
     Release {
         lock: ZnodePath,
         holder: Box<Member>,
@@ -238,6 +238,10 @@ impl Commands {
             Command::Help => self.frame_dialogs.help.set(true),
             Command::Invite => self.frame_dialogs.invite.set(true),
             Command::OpenDialog(dialog) => self.dialog.set(Some(dialog)),
+            Command::Import(directory) => {
+                let draft = TransferDraft::new(ActionKind::Import, None, directory.to_string());
+                self.reviews.transfer.set(Some(draft));
+            }
             Command::Release { lock, holder } => {
                 let seen = expected_member(&holder);
                 self.reviews
@@ -269,26 +273,20 @@ impl Commands {
 
         let create = directory("create").or_else(|| directory("new"));
         let create = create.map(|path| {
-            (
+            let dialog = TreeDialog::Create(path.to_string());
+            Offer::new(
                 format!("Create a znode in {path}…"),
-                TreeDialog::Create(path.to_string()),
+                Command::OpenDialog(dialog),
             )
         });
-        let import = directory("import").map(|path| {
-            let draft = TransferDraft {
-                kind: ActionKind::Import,
-                from: None,
-                to: path.to_string(),
-            };
-            (format!("Import into {path}…"), TreeDialog::Transfer(draft))
+        let import = directory("import")
+            .map(|path| Offer::new(format!("Import into {path}…"), Command::Import(path)));
+        let export = path("export").map(|path| {
+            let label = format!("Export {path}…");
+            Offer::new(label, Command::OpenDialog(TreeDialog::Export(path)))
         });
-        let export =
-            path("export").map(|path| (format!("Export {path}…"), TreeDialog::Export(path)));
 
-        let dialogs = [create, import, export].into_iter().flatten();
-        dialogs
-            .map(|(label, dialog)| Offer::new(label, Command::OpenDialog(dialog)))
-            .collect()
+        [create, import, export].into_iter().flatten().collect()
     }
 
     /// Returns the path that a command applies to: its argument, or else the znode that is open, or

@@ -313,6 +313,7 @@ fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Op
                 return Some(banner);
             }
 
+            let next = transfer_form_button(dialog).unwrap_or_else(|| again("Review again"));
             problem_banner(
                 Level::Warn,
                 "plan-refused",
@@ -320,7 +321,7 @@ fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Op
                     title: "This is not possible",
                     body: &error.message(),
                 },
-                (overlapping_job(dialog, error), again("Review again")).into_any(),
+                (overlapping_job(dialog, error), next).into_any(),
             )
         }
         Stage::NotExecuted(_, error) => {
@@ -351,6 +352,17 @@ fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Op
             )
         }
     })
+}
+
+/// Renders the button that returns to the form of an import, a copy or a move, which keeps its
+/// uploaded file. Returns `None` for any other review.
+fn transfer_form_button(dialog: Dialog) -> Option<AnyView> {
+    let draft = dialog.review.read_value().transfer_draft()?;
+
+    Some(button("plan-options", "Change options…", move || {
+        dialog.close();
+        dialog.reviews.open_transfer_next(draft.clone());
+    }))
 }
 
 /// Renders the button that opens the running job because of which this one was refused. Returns

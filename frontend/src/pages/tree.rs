@@ -38,7 +38,6 @@ use crate::components::{
 };
 use crate::lists::{Row, TreeRows, parent_path};
 use crate::pages::tree::node::{export_dialog, node_panel};
-use crate::pages::tree::transfer::{TransferDraft, transfer_dialog};
 use crate::panels::selection::{SelectableRows, ZnodeSelection};
 use crate::router::{Page, Router, UrlOption};
 use crate::state::{ClusterState, Stream};
@@ -92,7 +91,6 @@ pub(crate) enum TreeDialog {
     /// The dialog that creates a znode in the directory at this path.
     Create(String),
     Export(ZnodePath),
-    Transfer(TransferDraft),
 }
 
 /// The dialog or menu of the tree that is currently open.
@@ -257,7 +255,6 @@ pub(crate) fn dialog_view(dialogs: TreeDialogs, dialog: TreeDialog) -> AnyView {
         }
         TreeDialog::PaneMenu => pane_menu(dialogs),
         TreeDialog::Create(parent) => create_dialog(dialogs, parent),
-        TreeDialog::Transfer(draft) => transfer_dialog(draft, close),
         TreeDialog::Export(path) => export_dialog(&path, close),
     }
 }

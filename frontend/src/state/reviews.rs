@@ -13,12 +13,14 @@ use zooscope_protocol::action::operation::{
     Operation, OperationPlanBody, PlanOptions, PlanRequest,
 };
 use zooscope_protocol::action::{
-    ExecutionResult, ExpectedZnode, OperationPlan, Restore, SetData, Transaction,
+    AclSource, DifferentZnodes, ExecutionResult, ExpectedZnode, OperationPlan, Restore, SetData,
+    SurplusZnodes, Transaction,
 };
 use zooscope_protocol::api::command;
 use zooscope_protocol::api::request::NodeRequest;
 use zooscope_protocol::api::{ErrorResponse, ExecuteRequest};
 use zooscope_protocol::fact::NameSources;
+use zooscope_protocol::tree::compare::TreeSource;
 use zooscope_protocol::{
     Action, ActionKind, Bytes, Item, Member, Node, Outcome, RefusalCode, RevisionId, SessionId,
     Step, ZnodePath,
@@ -73,6 +75,35 @@ pub(crate) enum JobSource {
     },
     /// The ID of a job that is running or has ended.
     Started(String),
+}
+
+/// The values with which the dialog for an import, a copy or a move opens.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct TransferDraft {
+    /// The kind of transfer: `Import`, `Copy` or `Move`.
+    pub(crate) kind: ActionKind,
+    /// The source, or `None` if the user must choose a file. A subtree source always names its
+    /// cluster.
+    pub(crate) from: Option<TreeSource>,
+    /// The suggested target path. If there is no source, this is the directory for the imported
+    /// file, and an empty text stands for the path stored in the file.
+    pub(crate) to: String,
+    pub(crate) different: DifferentZnodes,
+    pub(crate) surplus: SurplusZnodes,
+    pub(crate) acls: AclSource,
+}
+
+impl TransferDraft {
+    pub(crate) fn new(kind: ActionKind, from: Option<TreeSource>, to: String) -> Self {
+        Self {
+            kind,
+            from,
+            to,
+            different: DifferentZnodes::default(),
+            surplus: SurplusZnodes::default(),
+            acls: AclSource::default(),
+        }
+    }
 }
 
 impl Review {
@@ -220,6 +251,26 @@ impl Review {
             _ => return None,
         }
         Some(self)
+    }
+
+    /// Returns the form's values, if this is the review of a new import, copy or move.
+    pub(crate) fn transfer_draft(&self) -> Option<TransferDraft> {
+        let Self::Action(ActionReview {
+            action: Action::Import(transfer) | Action::Copy(transfer) | Action::Move(transfer),
+            ..
+        }) = self
+        else {
+            return None;
+        };
+
+        Some(TransferDraft {
+            kind: self.kind(),
+            from: Some(transfer.from.clone()),
+            to: transfer.to.to_string(),
+            different: transfer.different,
+            surplus: transfer.surplus,
+            acls: transfer.acls,
+        })
     }
 
     pub(crate) fn is_forced_return(&self) -> bool {
@@ -492,6 +543,9 @@ struct RequestedJob {
 #[derive(Clone, Copy)]
 pub(crate) struct Reviews {
     pub(crate) open: RwSignal<Option<Review>>,
+    /// The open form of an import, a copy or a move. It leads to a review, and a refused review
+    /// leads back to it.
+    pub(crate) transfer: RwSignal<Option<TransferDraft>>,
     /// The ID of the job whose progress the dialog shows.
     pub(crate) shown_job: RwSignal<Option<String>>,
     /// A job that has just started without an open dialog. The job toasts take it from here, and
@@ -543,6 +597,7 @@ impl Reviews {
 
         Self {
             open: RwSignal::new(None),
+            transfer: RwSignal::new(None),
             shown_job: RwSignal::new(None),
             drafts,
             background_job: RwSignal::new(None),
@@ -585,6 +640,11 @@ impl Reviews {
     /// Opens `review` as soon as the current dialog has closed.
     pub(crate) fn open_next(self, review: Review) {
         after_dialog_closes(move || self.open.set(Some(review)));
+    }
+
+    /// Opens the form of a transfer as soon as the current dialog has closed.
+    pub(crate) fn open_transfer_next(self, draft: TransferDraft) {
+        after_dialog_closes(move || self.transfer.set(Some(draft)));
     }
 
     /// Starts an undo. The dialog executes it without a review if the server allows that.

@@ -17,11 +17,9 @@ use crate::components::{
 };
 use crate::format::visible_name;
 use crate::pages::tree::file_field::file_field;
-use crate::pages::tree::transfer::{
-    SelectOption, TransferDraft, cluster_options, parse_path, select_field, transfer_dialog,
-};
+use crate::pages::tree::transfer::{SelectOption, cluster_options, parse_path, select_field};
 use crate::router::{Page, Route, Router};
-use crate::state::{ClusterState, Fetch, Load, Reviews, use_request};
+use crate::state::{ClusterState, Fetch, Load, Reviews, TransferDraft, use_request};
 use crate::text;
 
 const PAGE_SIZE: u32 = 200;
@@ -40,12 +38,6 @@ pub(crate) fn Compare() -> impl IntoView {
     // The comparison is reloaded after a job, because the job has changed the target.
     reviews.after_job(move || comparison.refetch());
 
-    let draft = RwSignal::new(None);
-    let dialog = move || {
-        let opened = draft.get()?;
-        Some(untrack(|| transfer_dialog(opened, move || draft.set(None))))
-    };
-
     let result = move || {
         let Some(trees) = trees.get() else {
             return empty_state(Icon::COMPARE, "Choose two trees", text::COMPARE_BODY);
@@ -53,7 +45,7 @@ pub(crate) fn Compare() -> impl IntoView {
 
         comparison.with(|load| match load {
             Load::Failed(error) => error_state("Could not compare", error.message()),
-            Load::Ready(page) if !comparison.is_running() => result_view(trees, page, draft),
+            Load::Ready(page) if !comparison.is_running() => result_view(trees, page),
             Load::Pending | Load::Ready(_) => skeleton(8),
         })
     };
@@ -63,7 +55,6 @@ pub(crate) fn Compare() -> impl IntoView {
             <header class="page-head"><h1 class="page-title">"Compare"</h1></header>
             <div class="body">{compare_form(comparison)} {dynamic(result)}</div>
         </section>
-        {dynamic(dialog)}
     }
 }
 
@@ -244,11 +235,8 @@ fn compare_form(comparison: Fetch<Comparison>) -> AnyView {
     .into_any()
 }
 
-fn result_view(
-    trees: ComparedTrees,
-    comparison: &Comparison,
-    draft: RwSignal<Option<TransferDraft>>,
-) -> AnyView {
+fn result_view(trees: ComparedTrees, comparison: &Comparison) -> AnyView {
+    let reviews = expect_context::<Reviews>();
     let router = expect_context::<Router>();
     let cluster = expect_context::<ClusterState>();
 
@@ -260,21 +248,18 @@ fn result_view(
     let no_differences =
         is_equal.then(|| absence_state(Icon::CHECK, "No differences", text::NOT_COMPARED));
 
-    let transfer = TransferDraft {
-        kind: match trees.source {
-            TreeSource::Upload { .. } => ActionKind::Import,
-            TreeSource::Subtree { .. } => ActionKind::Copy,
-        },
-        from: Some(trees.source.clone()),
-        to: trees.target.to_string(),
+    let kind = match trees.source {
+        TreeSource::Upload { .. } => ActionKind::Import,
+        TreeSource::Subtree { .. } => ActionKind::Copy,
     };
+    let transfer = TransferDraft::new(kind, Some(trees.source.clone()), trees.target.to_string());
 
     let target = transfer.to.clone();
     let disabled_reason = move || match is_equal {
         true => Some("There are no differences.".to_owned()),
         false => cluster.action_disabled_reason(&target, Permission::Create),
     };
-    let open_dialog = move || draft.set(Some(transfer.clone()));
+    let open_dialog = move || reviews.transfer.set(Some(transfer.clone()));
     let copy = guarded_button(
         "compare-copy",
         "Copy to target…",

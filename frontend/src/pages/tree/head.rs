@@ -6,12 +6,11 @@ use zooscope_protocol::tree::znode::ChildSort;
 
 use super::directories::{Listing, OpenDirectories};
 use super::{ORDERS, TreeDialog, TreeDialogs, TreeState, sort_order};
-use crate::browser::{after_dialog_closes, focus_clicked_button};
+use crate::browser::focus_clicked_button;
 use crate::components::{FilterField, Icon, icon, icon_button, menu_choice, popup_menu};
 use crate::format::visible_name;
-use crate::pages::tree::transfer::TransferDraft;
 use crate::router::{Page, Router, UrlOption};
-use crate::state::capabilities;
+use crate::state::{Reviews, TransferDraft, capabilities};
 use crate::text;
 
 /// Renders the head of the tree. `directory` is the directory that the filter applies to.
@@ -102,6 +101,7 @@ pub(super) fn listing_note(directories: OpenDirectories, listing: &Listing) -> O
 
 pub(super) fn pane_menu(dialogs: TreeDialogs) -> AnyView {
     let router = expect_context::<Router>();
+    let reviews = expect_context::<Reviews>();
     let close = move || dialogs.set(None);
     let enabled = Memo::new(|_| None);
 
@@ -112,13 +112,8 @@ pub(super) fn pane_menu(dialogs: TreeDialogs) -> AnyView {
         }
     };
     let import = move || {
-        let draft = TransferDraft {
-            kind: ActionKind::Import,
-            from: None,
-            to: String::new(),
-        };
         close();
-        after_dialog_closes(move || dialogs.set(Some(TreeDialog::Transfer(draft))));
+        reviews.open_transfer_next(TransferDraft::new(ActionKind::Import, None, String::new()));
     };
 
     let chosen = sort_order().get_untracked();

@@ -11,10 +11,9 @@ use crate::components::{
     Icon, Point, SettingDialog, SettingStart, card_dialog, dynamic, icon, is_too_long, menu_choice,
     popup_menu_at, too_long_state, write_clipboard,
 };
-use crate::pages::tree::transfer::TransferDraft;
 use crate::router::{Page, Router};
 use crate::state::{
-    ClusterState, Permissions, Reviews, expected_node, shows_files, use_view, views,
+    ClusterState, Permissions, Reviews, TransferDraft, expected_node, shows_files, use_view, views,
 };
 
 pub(super) fn menu_button(tabindex: &'static str, open: impl Fn() + 'static) -> AnyView {
@@ -165,22 +164,19 @@ fn transfer_choices(
     cannot_move: Memo<Option<String>>,
 ) -> AnyView {
     let router = expect_context::<Router>();
+    let reviews = expect_context::<Reviews>();
     let source = TreeSource::Subtree {
         cluster: Some(router.cluster()),
         path: path.clone(),
     };
 
     let open = |kind| {
-        let draft = TransferDraft {
-            kind,
-            from: (kind != ActionKind::Import).then(|| source.clone()),
-            to: path.to_string(),
-        };
+        let from = (kind != ActionKind::Import).then(|| source.clone());
+        let draft = TransferDraft::new(kind, from, path.to_string());
 
         move || {
-            let dialog = TreeDialog::Transfer(draft.clone());
             dialogs.set(None);
-            after_dialog_closes(move || dialogs.set(Some(dialog)));
+            reviews.open_transfer_next(draft.clone());
         }
     };
 

@@ -10,23 +10,11 @@ use super::file_field::file_field;
 use crate::components::{InputLabels, PathField, input_dialog};
 use crate::lists::join_path;
 use crate::router::{Page, Route, Router};
-use crate::state::{Reviews, Stream};
+use crate::state::{Reviews, Stream, TransferDraft};
 use crate::text;
 
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct TransferDraft {
-    /// The kind of transfer: `Import`, `Copy` or `Move`.
-    pub(crate) kind: ActionKind,
-    /// The source, or `None` if the user must choose a file. A subtree source always names its
-    /// cluster.
-    pub(crate) from: Option<TreeSource>,
-    /// The suggested target path. If there is no source, this is the directory for the imported
-    /// file, and an empty text stands for the path stored in the file.
-    pub(crate) to: String,
-}
-
 /// The options of a transfer. An empty field stands for the default.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 struct TransferOptions {
     different: RwSignal<String>,
     surplus: RwSignal<String>,
@@ -34,6 +22,17 @@ struct TransferOptions {
 }
 
 impl TransferOptions {
+    fn new(draft: &TransferDraft) -> Self {
+        let field =
+            |is_chosen, value: &str| RwSignal::new(if is_chosen { value } else { "" }.to_owned());
+
+        Self {
+            different: field(draft.different == DifferentZnodes::Replace, "replace"),
+            surplus: field(draft.surplus == SurplusZnodes::Delete, "delete"),
+            acls: field(draft.acls == AclSource::Inherit, "inherit"),
+        }
+    }
+
     /// Builds the transfer with the chosen options. Reactive.
     fn transfer(self, from: TreeSource, to: ZnodePath) -> Transfer {
         Transfer {
@@ -80,10 +79,12 @@ impl TransferOptions {
     }
 }
 
-pub(crate) fn transfer_dialog(draft: TransferDraft, close: impl Fn() + Copy + 'static) -> AnyView {
+pub(crate) fn transfer_dialog(draft: TransferDraft) -> AnyView {
     let router = expect_context::<Router>();
     let reviews = expect_context::<Reviews>();
-    let TransferDraft { kind, from, to } = draft;
+    let close = move || reviews.transfer.set(None);
+    let options = TransferOptions::new(&draft);
+    let TransferDraft { kind, from, to, .. } = draft;
 
     let needs_file = from.is_none();
     let subtitle = from.as_ref().map(text::tree_source).unwrap_or_default();
@@ -91,7 +92,6 @@ pub(crate) fn transfer_dialog(draft: TransferDraft, close: impl Fn() + Copy + 's
     let from = RwSignal::new(from);
     let to = RwSignal::new(to);
     let cluster = RwSignal::new(router.cluster());
-    let options = TransferOptions::default();
 
     let request = Memo::new(move |_| {
         let from = from.get().ok_or("Choose a file.")?;
