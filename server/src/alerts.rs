@@ -59,7 +59,7 @@ const MAX_DELAY: Duration = Duration::from_secs(20);
 pub struct Receiver {
     /// The URL to post to. It is a secret because it often contains a token.
     pub url: Secret,
-    /// The host of the URL, for logs.
+    /// The host and port of the URL, which name the receiver in logs and on pages.
     pub host: String,
     pub format: Format,
     /// The types of problems that the receiver wants, keyed by their names in the configuration. An
@@ -269,7 +269,7 @@ impl Receiver {
     }
 
     /// Whether the alert is about the failure of this receiver, or of another receiver on the same
-    /// host.
+    /// host and port.
     fn is_subject_of(&self, alert: &Alert) -> bool {
         let fact = alert.incident.finding.statement.fact();
         let host = Verbatim::new(self.host.as_str());

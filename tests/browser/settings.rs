@@ -472,7 +472,8 @@ async fn standby_links_to_the_sender_and_shows_its_heartbeat() {
     let folder = tempfile::tempdir().unwrap();
     let secret = harness::write_private_file(folder.path(), "secret", "a long shared secret");
     let config = format!(
-        "[[alert]]\nurl = 'http://127.0.0.1:{port}'\n[heartbeat]\nurl = 'http://127.0.0.1:{port}/token'\n\
+        "[[alert]]\nurl = 'http://127.0.0.1:{port}/one'\n[[alert]]\nurl = 'http://127.0.0.1:{port}/two'\n\
+         [heartbeat]\nurl = 'http://127.0.0.1:{port}/token'\n\
          [group]\nname = 'ops'\nsecret_file = '{}'\n",
         secret.display()
     );
@@ -495,6 +496,10 @@ async fn standby_links_to_the_sender_and_shows_its_heartbeat() {
         .await;
     browser
         .wait_for_text("[data-testid=heartbeat-row]", "Called at")
+        .await;
+    let names = [1, 2].map(|number| format!("127.0.0.1:{port} #{number}"));
+    browser
+        .wait_for_texts(".receivers", &[&names[0], &names[1]])
         .await;
     check_appearance(&browser, "standby").await;
 

@@ -113,7 +113,7 @@ pub fn readable_name(name: &str) -> String {
 }
 
 /// Returns a distinct short name for each server: the first label of its host name, or else its
-/// `myid`, or else its address.
+/// `myid`, or else the part of its address in which it differs from the others.
 pub fn server_labels(servers: &[EnsembleServer]) -> Vec<String> {
     type Label = fn(&EnsembleServer) -> Option<String>;
 
@@ -123,6 +123,8 @@ pub fn server_labels(servers: &[EnsembleServer]) -> Vec<String> {
         is_name.then(|| label.to_owned())
     };
     let by_id: Label = |server| Some(format!("Server {}", server.id.filter(|id| *id > 0)?));
+    let by_ip: Label = |server| Some(host_of(&server.name).to_owned());
+    let by_port: Label = |server| Some(format!("Port {}", server.name.rsplit_once(':')?.1));
 
     let distinct = |label: Label| {
         let labels: Vec<String> = servers.iter().map(label).collect::<Option<_>>()?;
@@ -130,8 +132,16 @@ pub fn server_labels(servers: &[EnsembleServer]) -> Vec<String> {
         (different.len() == labels.len()).then(|| labels.clone())
     };
     let addresses = || servers.iter().map(|server| server.name.clone()).collect();
-    distinct(by_host)
-        .or_else(|| distinct(by_id))
+
+    // A single server keeps its whole address, because there is room for it.
+    let choices: &[Label] = match servers.len() {
+        1 => &[by_host, by_id],
+        _ => &[by_host, by_id, by_ip, by_port],
+    };
+    choices
+        .iter()
+        .copied()
+        .find_map(distinct)
         .unwrap_or_else(addresses)
 }
 
@@ -406,7 +416,11 @@ mod tests {
         );
         assert_eq!(
             labels(["10.0.0.1:1", "11.0.0.1:1"], [Some(1), None]),
-            ["10.0.0.1:1", "11.0.0.1:1"]
+            ["10.0.0.1", "11.0.0.1"]
+        );
+        assert_eq!(
+            labels(["127.0.0.1:2481", "127.0.0.1:2482"], [None, None]),
+            ["Port 2481", "Port 2482"]
         );
     }
 

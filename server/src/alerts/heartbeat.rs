@@ -24,7 +24,7 @@ const MAX_BODY_BYTES: usize = 4_096;
 pub struct HeartbeatAddress {
     /// The address is secret, because calls from anyone else would hide a dead console.
     pub url: Secret,
-    /// The host of the URL, for logs.
+    /// The host and port of the URL, for logs.
     pub host: String,
 }
 

@@ -51,7 +51,8 @@ pub(super) struct MetricTable {
     path: String,
 }
 
-/// Reads `url` or `url_file` of a table. Also returns the host and the path of that address.
+/// Reads `url` or `url_file` of a table. Also returns the host of that address, with its port if
+/// it names one, and its path.
 fn parse_secret_url(
     table: &str,
     url: Option<String>,
@@ -69,7 +70,11 @@ fn parse_secret_url(
     let (Some("http" | "https"), Some(host)) = (uri.scheme_str(), uri.host()) else {
         return invalid(key, "must be an http:// or https:// address");
     };
-    Ok((url, host.to_owned(), uri.path().to_owned()))
+    let host = match uri.port() {
+        Some(port) => format!("{host}:{port}"),
+        None => host.to_owned(),
+    };
+    Ok((url, host, uri.path().to_owned()))
 }
 
 pub(super) fn parse_heartbeat(table: HeartbeatTable) -> Result<HeartbeatAddress, Error> {

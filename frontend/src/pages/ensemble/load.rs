@@ -99,6 +99,10 @@ pub(super) fn load_panel(health: Health) -> AnyView {
         let entry = |server: &ServerKey| legend_entry(server.class, &server.label);
         servers.read().iter().map(entry).collect_view()
     };
+    let label_chars = move || {
+        let longest = servers.read().iter().map(|server| server.label.len()).max();
+        longest.unwrap_or(0).to_string()
+    };
 
     view! {
         <section
@@ -106,6 +110,7 @@ pub(super) fn load_panel(health: Health) -> AnyView {
             aria-label="Load"
             data-testid="server-load"
             style=("--servers", move || servers.read().len().max(1).to_string())
+            style=("--label-chars", label_chars)
         >
             <header class="panel-head">
                 <h2>"Load"</h2>

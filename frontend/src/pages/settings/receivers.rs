@@ -8,9 +8,7 @@ use zooscope_protocol::api::settings::{
 use zooscope_protocol::text::escape::escape_invisible;
 
 use super::row::{Cells, headings, moment, second_line};
-use crate::components::{
-    Icon, dynamic, guarded_button, icon, keyed_rows, level_mark, prose, text_of,
-};
+use crate::components::{Icon, dynamic, guarded_button, icon, keyed_rows, level_mark, prose};
 use crate::format::Level;
 use crate::router::{Page, Router};
 use crate::state::{CurrentUser, Fetch, Toasts};
@@ -73,6 +71,19 @@ fn needs_attention(receiver: &ListedReceiver) -> bool {
     receiver.failing_since.is_some() || missed_incidents(receiver) > 0
 }
 
+/// Receivers that differ only in the secret part of their URL are told apart by their position in
+/// the configuration.
+fn receiver_name(receivers: &[ListedReceiver], number: usize) -> Option<String> {
+    let host = &receivers.get(number)?.host;
+
+    Some(
+        match receivers.iter().filter(|other| other.host == *host).count() {
+            1 => host.clone(),
+            _ => format!("{host} #{}", number + 1),
+        },
+    )
+}
+
 fn row(number: usize, settings: Fetch<Settings>) -> AnyView {
     let receiver = Memo::new(move |_| {
         settings.last_value(|settings| settings.receivers.get(number).cloned())?
@@ -82,20 +93,18 @@ fn row(number: usize, settings: Fetch<Settings>) -> AnyView {
     };
     let is_failing = move || receiver.read().as_ref().is_some_and(needs_attention);
 
+    let name = Memo::new(move |_| {
+        let name = settings.last_value(|settings| receiver_name(&settings.receivers, number));
+        name.flatten().unwrap_or_default()
+    });
+
     let cells = Cells {
         symbol: part(|receiver| symbol(needs_attention(receiver), receiver.delivered_at.is_some())),
-        subject: part(|receiver| {
-            view! { <b>{receiver.host.clone()}</b> {second_line(receiver.format.clone())} }
-                .into_any()
-        }),
+        subject: view! { <b>{dynamic(move || name.get())}</b> {part(|receiver| second_line(receiver.format.clone()))} }.into_any(),
         rule: part(|receiver| prose(&text::receiver_filter(receiver)).into_any()),
         state: view! { {part(delivery)} {part(dropped_alerts)} }.into_any(),
         author: ().into_any(),
-        tools: test_button(
-            number,
-            text_of(receiver, |receiver| receiver.host.clone()),
-            settings,
-        ),
+        tools: test_button(number, name, settings),
     };
     view! { <div class="setting-entry" class:failing=is_failing data-testid="receiver-row">{cells.view()}</div> }.into_any()
 }
@@ -194,22 +203,22 @@ fn delivery(receiver: &ListedReceiver) -> AnyView {
     }
 }
 
-fn test_button(number: usize, host: Signal<String>, settings: Fetch<Settings>) -> AnyView {
+fn test_button(number: usize, name: Memo<String>, settings: Fetch<Settings>) -> AnyView {
     let router = expect_context::<Router>();
     let toasts = expect_context::<Toasts>();
     let user = expect_context::<CurrentUser>();
     let is_sending = RwSignal::new(false);
 
     let send = move || {
-        let (cluster, host) = untrack(|| (router.cluster(), host.get()));
+        let (cluster, name) = untrack(|| (router.cluster(), name.get()));
         toasts.run_exclusive(is_sending, async move {
             let test = api::write(&cluster, command::TestReceiver { id: number }, &()).await?;
             match test.is_delivered {
-                true => toasts.show_success(format!("{host} accepted the test.")),
+                true => toasts.show_success(format!("{name} accepted the test.")),
                 false => toasts.show_message(
                     Level::Warn,
                     format!(
-                        "The test of {host} failed. {}.",
+                        "The test of {name} failed. {}.",
                         text::failure_status(test.status)
                     ),
                 ),
