@@ -142,7 +142,7 @@ fn App() -> impl IntoView {
         <a class="skip" href="#main">"Skip to content"</a>
         <div class=class>
             {when(has_cluster, Sidebar)}
-            <TopBar freeze_dialog_state/>
+            <TopBar freeze_dialog_state unknown_cluster/>
             {when(has_cluster, TimeBar)}
             <div class="banners">
                 {when(shows_outage, OutageBanner)}

@@ -101,6 +101,13 @@ async fn outage_replaces_every_claim_with_a_banner() {
         .await;
     assert_no_claim(&browser, "settings").await;
 
+    navigate(&browser, console, "tree?path=/").await;
+    browser.click("export").await;
+    browser.click("export-download").await;
+    browser
+        .wait_for_text("[data-testid=toast]", "wait until its status is live")
+        .await;
+
     navigate(&browser, console, "overview").await;
     check_appearance(&browser, "outage").await;
     proxy.heal();

@@ -112,6 +112,10 @@ async fn url_restores_its_screen() {
     browser
         .wait_for_text("[data-testid=notice]", "Available clusters: test.")
         .await;
+    let claims = "[data-testid=connection-state], [data-testid=outage]";
+    assert_eq!(browser.count(claims).await, 0, "the console is reachable");
+    browser.screenshot("unknown-cluster").await;
+
     browser.open(&fixture.console.url("/c/test/nothing")).await;
     browser
         .wait_for_text("[data-testid=empty]", "Page not found")

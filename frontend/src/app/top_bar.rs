@@ -19,7 +19,12 @@ use crate::text;
 const MIN_REPORTED_SKEW_MS: i64 = 2_000;
 
 #[component]
-pub(crate) fn TopBar(freeze_dialog_state: FreezeDialogState) -> impl IntoView {
+pub(crate) fn TopBar(
+    freeze_dialog_state: FreezeDialogState,
+    /// The message about an unknown cluster in the URL. Its stream is refused, which says nothing
+    /// about the connection to the console.
+    unknown_cluster: Memo<Option<String>>,
+) -> impl IntoView {
     let stream = expect_context::<Stream>();
     let info = expect_context::<ClusterState>().info;
     let dialogs = expect_context::<FrameDialogs>();
@@ -44,7 +49,7 @@ pub(crate) fn TopBar(freeze_dialog_state: FreezeDialogState) -> impl IntoView {
             <div class="bar-state">
                 <ClusterSwitch/>
                 <EnvironmentLabel/>
-                <ConnectionIndicator/>
+                {when(move || unknown_cluster.read().is_none(), ConnectionIndicator)}
                 <FallbackButton/>
                 {unencrypted_button()}
                 <RewindButton/>
