@@ -11,6 +11,7 @@ use crate::helpers::{
     PLAN_DIALOG, RELEASE_BUTTON, SIGN_IN_FORM, has_focus, open_as, open_screen, row_selector,
     sign_in, start_with_users, wait_until_done, wait_until_live,
 };
+use crate::znodes::MENU_BUTTON;
 
 const ERROR: &str = "[data-testid=sign-in-said]";
 const FROZEN: &str = "[data-testid=frozen]";
@@ -143,6 +144,14 @@ async fn viewer_buttons_explain_missing_permission() {
         reason.contains("viewer") && reason.contains("operator"),
         "{reason}"
     );
+
+    open_screen(&browser, &fixture.console, "tree?path=/app").await;
+    browser.find("[data-testid=create-button]:disabled").await;
+    browser.click_selector(MENU_BUTTON).await;
+    browser.find("[data-testid=znode-copy-to]:disabled").await;
+    browser.screenshot("znode-menu-viewer").await;
+    browser.press_key(Key::Escape).await;
+    browser.wait_until_gone("[data-testid=znode-menu]").await;
 
     // The label shows the name of the environment, not only its colour.
     let label = "[data-testid=environment]";

@@ -100,6 +100,15 @@ impl ClusterState {
             .or_else(|| self.permissions.disabled_reason(path, permission))
     }
 
+    /// Why the user cannot create znodes at any path. A short outage is no reason, because it may
+    /// end before the form is filled in. Reactive.
+    pub(crate) fn creation_disabled_reason(self) -> Option<String> {
+        match self.allows_drafts.get() {
+            true => self.permissions.viewer_reason(),
+            false => self.disabled_reason.get(),
+        }
+    }
+
     /// Whether ZooKeeper would not start from the shown files, or would lose transactions.
     /// Reactive.
     pub(crate) fn has_start_problem(self) -> bool {

@@ -5,7 +5,7 @@ use std::collections::{HashMap, VecDeque};
 use leptos::prelude::*;
 use zooscope_protocol::api::PermissionsBody;
 use zooscope_protocol::api::request::PermissionsRequest;
-use zooscope_protocol::{Permission, ZnodePath};
+use zooscope_protocol::{Permission, Role, ZnodePath};
 
 use crate::api;
 use crate::router::Router;
@@ -84,6 +84,13 @@ impl Permissions {
 
         let reason = found.denial_reason.as_ref()?.to_string();
         Some(text::plain(&text::as_sentence(&reason)))
+    }
+
+    /// Returns why a viewer cannot create znodes anywhere. This is for forms in which the user
+    /// chooses the path, because a policy may allow any other role some paths. Reactive.
+    pub(crate) fn viewer_reason(self) -> Option<String> {
+        let is_viewer = self.user.with(|session| session.role) == Some(Role::Viewer);
+        is_viewer.then(|| self.disabled_reason("/", Permission::Create))?
     }
 
     fn path_permissions(self, path: &str) -> Option<ArcRwSignal<Option<PermissionsBody>>> {

@@ -10,7 +10,7 @@ use crate::browser::focus_clicked_button;
 use crate::components::{FilterField, Icon, icon, icon_button, menu_choice, popup_menu};
 use crate::format::visible_name;
 use crate::router::{Page, Router, UrlOption};
-use crate::state::{Reviews, TransferDraft, capabilities};
+use crate::state::{ClusterState, Reviews, TransferDraft, capabilities};
 use crate::text;
 
 /// Renders the head of the tree. `directory` is the directory that the filter applies to.
@@ -22,6 +22,8 @@ pub(super) fn head(tree: TreeState, directory: Memo<Option<String>>) -> AnyView 
         let parent = directory.get_untracked().unwrap_or_else(|| "/".to_owned());
         dialogs.set(Some(TreeDialog::Create(parent)));
     };
+    let cluster = expect_context::<ClusterState>();
+    let cannot_create = Memo::new(move |_| cluster.creation_disabled_reason());
     let create_key = untrack(capabilities).actions.then_some("n");
 
     let open_menu = move |event: web_sys::MouseEvent| {
@@ -45,7 +47,15 @@ pub(super) fn head(tree: TreeState, directory: Memo<Option<String>>) -> AnyView 
     view! {
         <header class="explorer-head">
             <h1>"Tree"</h1>
-            <button type="button" class="button small live-only" title="New znode" data-testid="create-button" data-key=create_key on:click=create>
+            <button
+                type="button"
+                class="button small live-only"
+                title=move || cannot_create.get().unwrap_or_else(|| "New znode".to_owned())
+                prop:disabled=move || cannot_create.with(Option::is_some)
+                data-testid="create-button"
+                data-key=create_key
+                on:click=create
+            >
                 {icon(Icon::PLUS)} "New…"
             </button>
             {icon_button("Collapse all", Icon::COLLAPSE, Some("tree-collapse"), collapse)}
@@ -104,6 +114,8 @@ pub(super) fn pane_menu(dialogs: TreeDialogs) -> AnyView {
     let reviews = expect_context::<Reviews>();
     let close = move || dialogs.set(None);
     let enabled = Memo::new(|_| None);
+    let cluster = expect_context::<ClusterState>();
+    let cannot_import = Memo::new(move |_| cluster.creation_disabled_reason());
 
     let open = move |page: Page| {
         move || {
@@ -137,7 +149,7 @@ pub(super) fn pane_menu(dialogs: TreeDialogs) -> AnyView {
     let choices = view! {
         {menu_choice("tree-search-page", "Search names and data", enabled, open(Page::Search))}
         {menu_choice("tree-compare-page", "Compare subtrees", enabled, open(Page::Compare))}
-        <div class="live-only">{menu_choice("import-button", "Import…", enabled, import)}</div>
+        <div class="live-only">{menu_choice("import-button", "Import…", cannot_import, import)}</div>
         <div class="sort-choices" role="group" aria-label="Sort by" data-testid="tree-sort">
             <p class="quiet">"Sort by"</p>
             {ORDERS.map(order_choice).into_iter().collect_view()}

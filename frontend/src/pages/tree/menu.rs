@@ -180,13 +180,17 @@ fn transfer_choices(
         }
     };
 
+    // The target of a copy may be in another cluster, so the state of this one is no obstacle.
+    let permissions = expect_context::<Permissions>();
+    let cannot_copy = Memo::new(move |_| permissions.viewer_reason());
+
     let route = router.link(Page::Compare).with("source", path.as_str());
     let compare = move || router.navigate(route.clone());
 
     view! {
         {menu_choice("znode-import", "Import here…", cannot_import, open(ActionKind::Import))}
         {menu_choice("znode-compare", "Compare subtree", Memo::new(|_| None), compare)}
-        {menu_choice("znode-copy-to", "Copy…", Memo::new(|_| None), open(ActionKind::Copy))}
+        {menu_choice("znode-copy-to", "Copy…", cannot_copy, open(ActionKind::Copy))}
         {menu_choice("znode-move", "Move or rename…", cannot_move, open(ActionKind::Move))}
     }
     .into_any()
