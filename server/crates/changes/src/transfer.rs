@@ -11,8 +11,8 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use zooscope_model::{
-    HardQuota, Revision, Tree, Znode, check_reserved, checked_data_warning, deletable_tree,
-    item_claim, movable_tree, recipe_directory,
+    HardQuota, Revision, Tree, Znode, check_new_path, check_reserved, checked_data_warning,
+    deletable_tree, item_claim, movable_tree, recipe_directory,
 };
 use zooscope_protocol::action::refusal::{TreeRefusal, ZnodeRefusal};
 use zooscope_protocol::action::{
@@ -268,7 +268,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
 
     async fn decide_new(&mut self, path: &ZnodePath) -> Result<Decision, Refusal> {
         // The comparison ignores reserved and ephemeral znodes in the target.
-        if let Err(refusal) = check_reserved(path) {
+        if let Err(refusal) = check_new_path(path) {
             return Ok(Decision::LeaveOut(refusal));
         }
         if self.compared.target.get(path).is_some() {

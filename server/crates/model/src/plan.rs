@@ -51,8 +51,8 @@ pub use left_out::check_mirrored;
 pub use messages::messages_warning;
 pub use new_children::{NewChildren, item_claim, new_children};
 pub use protection::{
-    application_warning, check_change, check_reserved, enclosing_lock, lock_of_member,
-    recipe_directory,
+    application_warning, check_change, check_new_path, check_reserved, enclosing_lock,
+    lock_of_member, recipe_directory,
 };
 pub use returning_item::{is_item_away, is_item_free};
 pub use set_acl::acl_tree;

@@ -11,7 +11,7 @@ use super::checks::{check_actions_on, expected_znode};
 use super::draft::Draft;
 use super::items::{QueuedItem, TakenPolicy, check_allowed, check_size, not_item};
 use super::left_out::check_mirrored;
-use super::protection::{check_new_child, check_reserved};
+use super::protection::{check_new_child, check_new_path, check_reserved};
 use crate::recognize::catalog::list_bytes;
 use crate::recognize::members::{DEAD_LETTER_PREFIX, MemberKind, is_uuid};
 use crate::saturating_u32;
@@ -112,6 +112,7 @@ fn check_directory(state: &ClusterState, directory: &ZnodePath) -> Result<(), Re
         }
         .into());
     }
+    check_new_path(directory)?;
 
     let is_used = |path: &ZnodePath| match state.queue(path) {
         Some(queue) => queue.kind != QueueKind::DeadLetter,

@@ -112,6 +112,20 @@ pub fn check_reserved(path: &ZnodePath) -> Result<(), Refusal> {
     }
 }
 
+/// Refuses a path at which no znode can be created.
+///
+/// ZooKeeper's `PathUtils.validatePath` refuses the surrogates of UTF-16, and with them each
+/// character beyond U+FFFF. [`ZnodePath`] accepts those, because ClickHouse Keeper does.
+///
+/// # Errors
+/// For such a character, and if [`check_reserved`] fails.
+pub fn check_new_path(path: &ZnodePath) -> Result<(), Refusal> {
+    if path.as_str().chars().any(|c| c.len_utf16() > 1) {
+        return Err(ZnodeRefusal::UnsupportedCharacter { path: path.into() }.into());
+    }
+    check_reserved(path)
+}
+
 /// Returns the lock whose path is this directory or its parent. Deleted children of such a
 /// directory are never restored.
 pub fn enclosing_lock(state: &ClusterState, directory: &ZnodePath) -> Option<ZnodePath> {

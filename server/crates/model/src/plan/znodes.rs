@@ -11,7 +11,7 @@ use super::checks::{
     current_znode, data_size, expected_znode, identity_guards, target, watchers_effect,
 };
 use super::draft::Draft;
-use super::protection::{check_change, check_new_child, check_reserved};
+use super::protection::{check_change, check_new_child, check_new_path};
 use crate::recognize::holders::HolderRule;
 use crate::saturating_u32;
 use crate::state::ClusterState;
@@ -69,7 +69,7 @@ fn replace_data(path: &ZnodePath, znode: &Znode, sha256: String, size: u32) -> D
 
 pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Refusal> {
     let Create { path, data, mode } = action;
-    check_reserved(path)?;
+    check_new_path(path)?;
     check_size(&data.0)?;
     if path.depth() > Tree::MAX_DEPTH {
         return Err(ZnodeRefusal::PathTooDeep {

@@ -176,6 +176,11 @@ fn members_and_application_znodes_refuse_changes() {
         "items have this action, too"
     );
 
+    assert_eq!(
+        create(&revision, "/app/\u{1f512}/x", CreateMode::Persistent),
+        Err(RefusalCode::BadPath)
+    );
+
     for path in [
         "/zookeeper/x",
         "/zooscope/ops/x",

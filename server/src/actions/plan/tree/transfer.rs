@@ -8,7 +8,7 @@ use zooscope_changes::{
     Acl, ComparedTrees, FileContent, ImportedFile, Masks, TransferDraft, TransferInput,
     TransferKind, TransferSource, TreeDraft,
 };
-use zooscope_model::{Subtree, Znode, check_reserved};
+use zooscope_model::{Subtree, Znode, check_new_path};
 use zooscope_protocol::action::job::TransferPlan;
 use zooscope_protocol::action::refusal::{AccessRefusal, TreeRefusal};
 use zooscope_protocol::action::{AclSource, SurplusZnodes, Transfer};
@@ -87,7 +87,7 @@ fn check_request(
         return Err(AccessRefusal::PathsHidden { role }.into());
     }
     if !request.to.is_root() {
-        check_reserved(&request.to)?;
+        check_new_path(&request.to)?;
     }
 
     let is_upload = matches!(request.from, TreeSource::Upload { .. });

@@ -202,6 +202,9 @@ fn znode_refusals() {
         ZnodeRefusal::ReservedByZookeeper {
             path: path("config"),
         },
+        ZnodeRefusal::UnsupportedCharacter {
+            path: path("\u{1f512}"),
+        },
         ZnodeRefusal::ReservedByConsole {
             path: path("config"),
         },

@@ -44,6 +44,9 @@ reasons! {
         #[refusal(NotAllowed, "`{path}` belongs to this console and cannot be changed here")]
         ReservedByConsole { path: FactPath },
 
+        #[refusal(BadPath, "ZooKeeper refuses emoji and other characters beyond U+FFFF in a path; remove them from `{path}`")]
+        UnsupportedCharacter { path: FactPath },
+
         /// The recipe forbids actions, usually because the znode belongs to another application.
         #[refusal(NotAllowed, "{}", protection.sentence())]
         ProtectedRecipe { protection: Protection },
