@@ -394,17 +394,26 @@ async fn operator_takes_back_what_an_incident_has_taught() {
         .wait_for_text(LESSON, "raised the limit for a hold from 1.0 s")
         .await;
     check_appearance(&browser, "lesson").await;
-    browser.click("this-was-a-fault").await;
+    let double_click = "const button = document.querySelector('[data-testid=this-was-a-fault]');
+        for (const detail of [1, 2]) button.dispatchEvent(new MouseEvent('click', { detail, bubbles: true }))";
+    browser.script(double_click).await;
     browser.wait_for_text(LESSON, "marked as a fault").await;
     assert_eq!(browser.count("[data-testid=this-was-a-fault]").await, 0);
+    open_screen(&browser, &fixture.console, "history").await;
+    browser
+        .wait_for_text("main", "marked an incident as a fault at")
+        .await;
+    browser.screenshot("history-fault").await;
     browser.close().await;
 
     assert!(limit_ms(&fixture.console, LOCKS[1]).await >= 2_000);
-    let (status, output) = run_command(&["mark-fault", LOCKS[1], "--url", &url]).await;
-    assert!(
-        status == Some(0) && output.contains("no longer raises"),
-        "{output}"
-    );
+    for lock in LOCKS {
+        let (status, output) = run_command(&["mark-fault", lock, "--url", &url]).await;
+        assert!(
+            status == Some(0) && output.contains("no longer raises"),
+            "{output}"
+        );
+    }
 
     fixture.console.crash().await;
     fixture.console.restart().await;
@@ -413,7 +422,8 @@ async fn operator_takes_back_what_an_incident_has_taught() {
 
         let query = format!("/audit?kind=recipe&outcome=done&path={lock}");
         let audit: Value = fixture.console.get_json(&query).await;
-        assert!(audit["items"].to_string().contains("as a fault"), "{audit}");
+        let entries = audit["items"].to_string();
+        assert_eq!(entries.matches("as a fault").count(), 1, "{audit}");
     }
 }
 

@@ -224,6 +224,16 @@ pub(crate) fn menu_choice(
     view! { <div class="item-choice">{button} {dynamic(reason)}</div> }.into_any()
 }
 
+/// Returns a click handler that ignores the second click of a double click. Without it, a button
+/// that sends a command would send it twice.
+pub(crate) fn single_click(press: impl Fn() + 'static) -> impl Fn(web_sys::MouseEvent) + 'static {
+    move |click| {
+        if click.detail() < 2 {
+            press();
+        }
+    }
+}
+
 fn disableable_button(
     class: &'static str,
     testid: &'static str,
@@ -238,7 +248,7 @@ fn disableable_button(
             data-testid=testid
             prop:disabled=move || disabled_reason.with(Option::is_some)
             aria-description=move || disabled_reason.get()
-            on:click=move |_| press()
+            on:click=single_click(press)
         >
             {label}
         </button>

@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::action::job::{JobProgress, JobState};
 use zooscope_protocol::api::command;
 
-use crate::components::{dynamic, local_and_utc, local_seconds, when};
+use crate::components::{dynamic, local_and_utc, local_seconds, single_click, when};
 use crate::format::format_number;
 use crate::state::{StartedJob, Toasts};
 use crate::{api, text};
@@ -99,7 +99,7 @@ pub(crate) fn stop_job_button(
         state == Some(JobState::Stopping)
     });
 
-    let stop = move |_| {
+    let stop = move || {
         let StartedJob { cluster, id } = job.clone();
         toasts.run(async move {
             api::send(&cluster, command::StopJob { id }, &())
@@ -109,7 +109,7 @@ pub(crate) fn stop_job_button(
     };
 
     view! {
-        <button type="button" class=class data-testid=testid prop:disabled=move || is_stopping.get() on:click=stop>
+        <button type="button" class=class data-testid=testid prop:disabled=move || is_stopping.get() on:click=single_click(stop)>
             {dynamic(move || if is_stopping.get() { "Stopping…" } else { "Stop" })}
         </button>
     }

@@ -12,6 +12,7 @@ use zooscope_protocol::action::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::request::{IncidentRequest, ProblemRequest};
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::fact::limit::LessonState;
 use zooscope_protocol::history::problem::ProblemKey;
 use zooscope_protocol::history::{Incident, MuteRequest};
 
@@ -151,6 +152,14 @@ pub(super) async fn mark_as_fault(
     let record = record.as_deref().ok_or(ReadRefusal::NoSuchIncident)?;
     if record.until.is_none() || record.stalls().is_none() {
         return Err(RequestRefusal::NothingToForget.into());
+    }
+
+    // A repeated request changes nothing, so it gets no audit entry.
+    if record
+        .lesson
+        .is_some_and(|lesson| lesson.state == LessonState::Forgotten)
+    {
+        return Ok(Json(context.read(request).await?));
     }
 
     let detail = AuditDetail::MarkedAsFault {

@@ -182,7 +182,12 @@ pub(super) fn action_title(action: &AuditEntry) -> String {
         .into_iter()
         .find(|(kind, _)| *kind == action.kind);
 
+    let detail = action.detail.as_ref().map(|detail| detail.code());
+
     match (verb, action.outcome) {
+        _ if detail == Some(AuditDetailCode::MarkedAsFault) => {
+            format!("{user} marked an incident as a fault at")
+        }
         (Some((_, verb)), Some(AuditOutcome::Done)) => format!("{user} {verb}"),
         _ => format!("{user}: {}", text::audit_kind(action.kind)),
     }
