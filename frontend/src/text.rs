@@ -130,6 +130,8 @@ pub fn saved_meanwhile(author: Option<&str>, new: i32, edited: i32) -> String {
     }
 }
 
+pub const MUTED_ON_STANDBY: &str = "Muted only on this standby. To stop the alerts, mute the problem on the console that sends them.";
+
 // Texts of the search.
 pub const SEARCH_LIMITS: &str = "All terms must match. The first 4 KiB of a znode's data are searched, and the rest on request.";
 pub const ALL_DATA_LIMITS: &str =

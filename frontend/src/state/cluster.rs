@@ -109,6 +109,14 @@ impl ClusterState {
         }
     }
 
+    /// Whether another console of the group sends the alerts. Reactive.
+    pub(crate) fn is_standby(self) -> bool {
+        self.info
+            .read()
+            .as_ref()
+            .is_some_and(|info| info.alert_sender.is_some())
+    }
+
     /// Whether ZooKeeper would not start from the shown files, or would lose transactions.
     /// Reactive.
     pub(crate) fn has_start_problem(self) -> bool {

@@ -11,7 +11,7 @@ use crate::components::dynamic;
 use crate::format::Level;
 use crate::panels::problem::parts::ProblemMemo;
 use crate::router::Router;
-use crate::state::{Permissions, ToastAction, Toasts};
+use crate::state::{ClusterState, Permissions, ToastAction, Toasts};
 use crate::{api, text};
 
 struct Mute {
@@ -46,6 +46,7 @@ pub(super) fn mute_control(problem: ProblemMemo) -> AnyView {
     let router = expect_context::<Router>();
     let toasts = expect_context::<Toasts>();
     let permissions = expect_context::<Permissions>();
+    let state = expect_context::<ClusterState>();
 
     let disabled_reason = Memo::new(move |_| {
         let problem = problem.read();
@@ -93,7 +94,14 @@ pub(super) fn mute_control(problem: ProblemMemo) -> AnyView {
         }
 
         let cluster = untrack(|| router.cluster());
-        send_mute(toasts, cluster, id, minutes, is_muted.get_untracked());
+        send_mute(
+            toasts,
+            state,
+            cluster,
+            id,
+            minutes,
+            is_muted.get_untracked(),
+        );
     };
 
     view! {
@@ -114,7 +122,14 @@ pub(super) fn mute_control(problem: ProblemMemo) -> AnyView {
 
 /// Mutes an incident, or unmutes it if `minutes` is 0. An undo is offered only if it was not muted
 /// before, because a second mute overwrites the end of the first.
-fn send_mute(toasts: Toasts, cluster: String, incident: u64, minutes: u32, was_muted: bool) {
+fn send_mute(
+    toasts: Toasts,
+    state: ClusterState,
+    cluster: String,
+    incident: u64,
+    minutes: u32,
+    was_muted: bool,
+) {
     toasts.run(async move {
         api::send(
             &cluster,
@@ -125,13 +140,14 @@ fn send_mute(toasts: Toasts, cluster: String, incident: u64, minutes: u32, was_m
 
         let undo = ToastAction {
             label: "Undo",
-            run: Arc::new(move || send_mute(toasts, cluster.clone(), incident, 0, true)),
+            run: Arc::new(move || send_mute(toasts, state, cluster.clone(), incident, 0, true)),
         };
-        let message = match minutes {
-            0 => "Alerts for this problem are unmuted.",
-            _ => "Alerts for this problem are muted.",
+        let (level, message) = match minutes {
+            0 => (Level::Ok, "Alerts for this problem are unmuted."),
+            _ if untrack(|| state.is_standby()) => (Level::Warn, text::MUTED_ON_STANDBY),
+            _ => (Level::Ok, "Alerts for this problem are muted."),
         };
-        toasts.show(Level::Ok, message.to_owned(), (!was_muted).then_some(undo));
+        toasts.show(level, message.to_owned(), (!was_muted).then_some(undo));
         Ok(())
     });
 }
