@@ -288,6 +288,7 @@ fn action_routes() -> Routes {
         .returns::<ApprovalRequired>(StatusCode::ACCEPTED)
         .write::<command::ApprovePlan, _, _>(plans::approve, "Approve a request")
         .write::<command::RejectPlan, _, _>(plans::reject, "Reject a request")
+        .write::<command::WithdrawRequest, _, _>(plans::withdraw, "Withdraw a request")
         .write::<command::StopJob, _, _>(plans::stop, "Stop a job")
 }
 

@@ -252,6 +252,8 @@ async fn approved_action_is_executed_once() {
     let body = confirmation(&plan.confirm.expected, "two-1");
     let request_approval = async || ann.request_approval(&plan.digest, &body).await.operation;
 
+    assert_only_requester_withdraws(&ann, &bob, &request_approval().await).await;
+
     let approval = request_approval().await;
     assert_eq!(
         request_approval().await.id,
@@ -332,6 +334,21 @@ async fn approved_action_is_executed_once() {
     assert_approval_is_logged(&bob).await;
 }
 
+/// Withdraws an approved request. Its approval must not count for the next one.
+async fn assert_only_requester_withdraws(ann: &ApiClient, bob: &ApiClient, request: &Operation) {
+    let url = format!("/clusters/test/plans/{}/withdraw", request.id);
+    bob.decide(request, "approve").await.unwrap();
+
+    let foreign = bob.post(&url, &json!({})).await;
+    assert_eq!(foreign.error_response().code, RefusalCode::Forbidden);
+
+    assert_eq!(ann.post(&url, &json!({})).await.status, 204);
+    assert_eq!(bob.operations().await, []);
+
+    let late = bob.decide(request, "approve").await.unwrap_err();
+    assert_eq!(late.code, RefusalCode::NoApproval);
+}
+
 async fn assert_approval_is_bound(
     ann: &ApiClient,
     bob: &ApiClient,
@@ -370,6 +387,7 @@ async fn assert_approval_is_logged(bob: &ApiClient) {
         text.contains("request approval of release") && text.contains("approve the plan"),
         "{text}"
     );
+    assert!(text.contains("withdraw the request for approval"), "{text}");
 }
 
 #[tokio::test]

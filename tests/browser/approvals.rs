@@ -73,7 +73,17 @@ async fn approved_release_is_executed_by_requester() {
     let (ann, eve) = open_two_browsers(&fixture.console, "eve").await;
     eve.wait_for_text("main", "No pending approvals").await;
 
-    let id = request_approval(&ann, "stuck since the deployment").await;
+    request_approval(&ann, "stuck since the deployment").await;
+    eve.find(CARD).await;
+    ann.click("approval-withdraw").await;
+    eve.wait_for_text("main", "No pending approvals").await;
+
+    // The open dialog can ask again.
+    ann.wait_until_enabled(EXECUTE, true).await;
+    ann.click("plan-execute").await;
+    ann.wait_for_attribute(REQUEST, "data-state", "waiting")
+        .await;
+    let id = ann.attribute(REQUEST, "data-id").await.unwrap();
     assert!(!ann.is_enabled(EXECUTE).await, "it is not approved yet");
     ann.wait_for_texts(REQUEST, &["another approver", "expires in"])
         .await;
@@ -189,11 +199,17 @@ async fn rejection_shows_person_and_reason() {
 
     let waiting = format!("{CARD}[data-state=waiting]");
     ann.wait_for_text(&waiting, "the team agreed").await;
-    assert!(
-        !ann.is_enabled(&format!("{waiting} [data-testid=approval-approve]"))
-            .await,
+    assert_eq!(
+        ann.count(APPROVE).await,
+        0,
         "users cannot approve their own requests"
     );
+
+    let rejected = format!("{CARD}[data-state=rejected]");
+    ann.screenshot("approvals-own").await;
+    ann.click_selector(&format!("{rejected} [data-testid=approval-withdraw]"))
+        .await;
+    bob.wait_until_gone(&rejected).await;
 
     // bob approves the request while the requester's dialog is closed.
     bob.wait_for_text(&waiting, "the team agreed").await;

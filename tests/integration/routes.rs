@@ -192,6 +192,10 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
             (admin, decision),
         ),
         (
+            ("POST", "/api/v1/clusters/{cluster}/plans/{id}/withdraw"),
+            (viewer, json!({})),
+        ),
+        (
             ("POST", "/api/v1/session/step-up"),
             (viewer, json!({"password": "wrong password"})),
         ),

@@ -891,7 +891,7 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
         RefusalCode::UnknownPlan
     );
 
-    for verb in ["approve", "reject"] {
+    for verb in ["approve", "reject", "withdraw"] {
         let problem = eve.decide(&request, verb).await.unwrap_err();
         assert_eq!(problem.code, RefusalCode::NoApproval, "{verb}");
     }

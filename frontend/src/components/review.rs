@@ -37,6 +37,7 @@ use crate::format::Level;
 use crate::state::{JobReview, JobSource, Operations, Review, Reviews, Stage, request_plan};
 use crate::{api, text};
 
+pub(crate) use self::approval::withdraw_button;
 pub(crate) use self::input_dialog::{ReviewForm, review_form};
 pub(crate) use self::job::job_plan;
 

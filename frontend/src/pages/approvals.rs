@@ -12,7 +12,7 @@ use crate::api::StoredPlan;
 use crate::components::{
     Icon, age, button, countdown, dynamic, empty_state, error_message, error_state, form_footer,
     job_figures, job_plan, keyed_rows, level_class, level_mark, local_and_utc, path_text,
-    plan_details, prose, skeleton, when,
+    plan_details, prose, skeleton, when, withdraw_button,
 };
 use crate::format::Level;
 use crate::pages::approvals::decision::decision_form;
@@ -20,8 +20,6 @@ use crate::pages::approvals::znodes::current_znodes;
 use crate::router::{Page, Route, Router};
 use crate::state::{Fetch, Operations, Review, Reviews, use_fetch};
 use crate::{api, text};
-
-const OWN_REQUEST: &str = "You cannot approve your own request.";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Group {
@@ -290,15 +288,9 @@ impl Card {
                 .set(plan.map(|plan| Review::of_request(&request, &plan)));
         };
 
-        let approve = view! {
-            <span class="action" title=OWN_REQUEST>
-                <button type="button" class="button" disabled=true aria-description=OWN_REQUEST data-testid="approval-approve">
-                    "Approve"
-                </button>
-            </span>
-        };
+        let withdraw = withdraw_button(&self.original.read_value());
         let main = view! { <button type="button" class="button" data-testid="approval-open" on:click=resume>{dynamic(label)}</button> };
-        form_footer(OWN_REQUEST, approve, main)
+        form_footer("You cannot approve your own request.", withdraw, main)
     }
 }
 

@@ -159,10 +159,7 @@ impl Reviews {
             .authorize_change(principal, Permission::Approve, AuditKind::Approval)
             .await?;
 
-        let request = self
-            .find(id)
-            .filter(|known| known.id == id && known.state.is_request());
-        let request = request.ok_or(OperationRefusal::ApprovalRequestMissing)?;
+        let request = self.find_request(id)?;
         check_approver_rules(caller, &request).await?;
 
         if verdict == Verdict::Approve && has_changed(caller, &request).await {
@@ -190,6 +187,31 @@ impl Reviews {
         audit.record_event_outcome(event, failure).await;
 
         operation_summary(caller, &*decided?)
+    }
+
+    /// Withdraws the caller's own request for approval, and with it an approval that was given.
+    /// This does no harm, so it needs no permission.
+    ///
+    /// Fails if the request is unknown, hidden or another user's, or if its execution has begun.
+    pub async fn withdraw(&self, id: &str) -> Result<(), Refusal> {
+        let caller = &self.caller;
+        let request = self.find_request(id)?;
+        if request.owner != caller.principal.subject {
+            return Err(OperationRefusal::NotRequester.into());
+        }
+
+        self.store.apply(id, Event::Withdraw)?;
+
+        // The request stays withdrawn even if the audit entry cannot be written.
+        let detail = AuditDetail::ApprovalWithdrawn {
+            action: request.kind,
+            digest: Verbatim::new(&request.digest),
+        };
+        let audit = &caller.app.audit;
+        audit
+            .record_event(&caller.principal, AuditKind::Approval, detail)
+            .await;
+        Ok(())
     }
 
     /// Stops a job after its current batch. Stopping does no harm, so every operator may stop the
@@ -277,6 +299,15 @@ impl Reviews {
             .find(id)
             .filter(|known| is_readable(&self.caller, known));
         Ok(operation.ok_or(OperationRefusal::OperationMissing)?)
+    }
+
+    /// Finds a request for approval by its ID. A digest is not enough, because one plan can be
+    /// requested with several reasons.
+    fn find_request(&self, id: &str) -> Result<Arc<Operation>, Refusal> {
+        let request = self
+            .find(id)
+            .filter(|known| known.id == id && known.state.is_request());
+        Ok(request.ok_or(OperationRefusal::ApprovalRequestMissing)?)
     }
 
     /// Finds an operation that the caller may see. `id` may also be the digest of a plan. A digest

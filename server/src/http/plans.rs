@@ -129,6 +129,15 @@ pub(super) async fn reject(
     Ok(Json(operation))
 }
 
+/// Withdraws the caller's own request for approval.
+pub(super) async fn withdraw(
+    reviews: Reviews,
+    Path(Id { id }): Path<Id>,
+) -> Result<StatusCode, HttpError> {
+    reviews.withdraw(&id).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
 /// Stops a job after its current batch.
 pub(super) async fn stop(
     reviews: Reviews,

@@ -2,13 +2,14 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::action::operation::{Operation, OperationState};
+use zooscope_protocol::api::command;
 
 use super::form::ConfirmFields;
-use crate::components::{CopyButton, countdown, level_class, level_mark, prose};
+use crate::components::{CopyButton, button, countdown, level_class, level_mark, prose};
 use crate::format::Level;
 use crate::router::{Page, Route};
-use crate::state::{Operations, Stage};
-use crate::text;
+use crate::state::{Operations, Stage, Toasts};
+use crate::{api, text};
 
 /// Finds the user's request for approval that matches the current plan, reason and ticket. If the
 /// user has typed nothing, it fills in the reason and ticket of an existing request.
@@ -56,6 +57,22 @@ pub(super) fn matching_approval(
     })
 }
 
+/// Renders the button that withdraws the user's own request.
+pub(crate) fn withdraw_button(request: &Operation) -> AnyView {
+    let toasts = expect_context::<Toasts>();
+    let (cluster, id) = (request.cluster.clone(), request.id.clone());
+    let is_sending = RwSignal::new(false);
+
+    button("approval-withdraw", "Withdraw", move || {
+        let (cluster, id) = (cluster.clone(), id.clone());
+        toasts.run_exclusive(is_sending, async move {
+            api::send(&cluster, command::WithdrawRequest { id }, &()).await?;
+            toasts.show_success("Withdrew the request.");
+            Ok(())
+        });
+    })
+}
+
 pub(super) fn approval_status(request: &Operation) -> impl IntoView + use<> {
     let decision = text::decision(request).unwrap_or_default();
     let (level, title, body) = match request.state {
@@ -90,6 +107,7 @@ pub(super) fn approval_status(request: &Operation) -> impl IntoView + use<> {
                 <CopyButton value=link what="link to the request"/>
                 <span class="request-end">"expires in " {countdown(expires)}</span>
             </p>
+            <div>{withdraw_button(request)}</div>
         </section>
     }
 }

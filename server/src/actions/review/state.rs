@@ -8,6 +8,8 @@
 //!      AwaitingApproval ──▶ Approved    Stopping ────────────┘
 //!                       └─▶ Rejected
 //! ```
+//!
+//! `Withdraw` returns each of the three states of a request to `Planned`.
 
 use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::action::job::StopReason;
@@ -44,6 +46,8 @@ pub(super) enum Event {
     /// The checks have found that a second person must approve.
     Ask(Request),
     Decide(Verdict, Decision),
+    /// The owner takes back the request for approval.
+    Withdraw,
     Start(Timestamp),
     Stop,
     Finish(Report),
@@ -136,6 +140,10 @@ pub(super) fn transition(state: &State, event: Event) -> Result<State, Refusal> 
             }
         }
         (state, Event::Decide(..)) => return Err(undecidable(&state)),
+        (State::AwaitingApproval(_) | State::Approved(_) | State::Rejected(_), Event::Withdraw) => {
+            State::Planned
+        }
+        (_, Event::Withdraw) => return Err(OperationRefusal::ApprovalRequestMissing.into()),
 
         (State::Checking { key, approval }, Event::Start(began)) => State::Running(Run {
             key,
@@ -285,20 +293,20 @@ mod tests {
 
     /// The expected transitions. A `-` means that the event is refused in that state.
     const TABLE: &str = "
-                  execute   abort    ask      approve  reject   start    stop      finish    discard
-        planned   checking  -        -        -        -        -        -         -         discarded
-        awaiting  -         -        -        approved rejected -        -         -         discarded
-        approved  checking+ -        -        -        -        -        -         -         discarded
-        rejected  -         planned  -        -        -        -        -         -         discarded
-        checking  -         planned  awaiting -        -        running  -         -         discarded
-        checking+ -         approved -        -        -        running+ -         -         discarded
-        running   -         planned  -        -        -        -        stopping  finished  running
-        running+  -         planned  -        -        -        -        stopping+ finished+ running+
-        stopping  -         -        -        -        -        -        stopping  finished  stopping
-        stopping+ -         -        -        -        -        -        stopping+ finished+ stopping+
-        finished  -         -        -        -        -        -        finished  -         finished
-        finished+ -         -        -        -        -        -        finished+ -         finished+
-        discarded -         -        -        -        -        -        -         -         discarded";
+                  execute   abort    ask      approve  reject   start    stop      finish    discard    withdraw
+        planned   checking  -        -        -        -        -        -         -         discarded  -
+        awaiting  -         -        -        approved rejected -        -         -         discarded  planned
+        approved  checking+ -        -        -        -        -        -         -         discarded  planned
+        rejected  -         planned  -        -        -        -        -         -         discarded  planned
+        checking  -         planned  awaiting -        -        running  -         -         discarded  -
+        checking+ -         approved -        -        -        running+ -         -         discarded  -
+        running   -         planned  -        -        -        -        stopping  finished  running    -
+        running+  -         planned  -        -        -        -        stopping+ finished+ running+   -
+        stopping  -         -        -        -        -        -        stopping  finished  stopping   -
+        stopping+ -         -        -        -        -        -        stopping+ finished+ stopping+  -
+        finished  -         -        -        -        -        -        finished  -         finished   -
+        finished+ -         -        -        -        -        -        finished+ -         finished+  -
+        discarded -         -        -        -        -        -        -         -         discarded  -";
 
     fn state(name: &str) -> State {
         let found = states().into_iter().find(|(known, _)| *known == name);
@@ -312,6 +320,7 @@ mod tests {
             "ask" => Event::Ask(request()),
             "approve" => Event::Decide(Verdict::Approve, decided().decision),
             "reject" => Event::Decide(Verdict::Reject, decided().decision),
+            "withdraw" => Event::Withdraw,
             "start" => Event::Start(Timestamp(1)),
             "stop" => Event::Stop,
             "finish" => Event::Finish(report()),

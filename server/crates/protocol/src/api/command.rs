@@ -100,6 +100,9 @@ commands! {
     RejectPlan { id: String }:
         Post("/clusters/{cluster}/plans/{id}/reject"), ApprovalDecision => Operation;
 
+    /// Withdraws the caller's own request for approval, also after it was decided.
+    WithdrawRequest { id: String }: Post("/clusters/{cluster}/plans/{id}/withdraw"), () => ();
+
     StopJob { id: String }: Post("/clusters/{cluster}/plans/{id}/stop"), () => Operation;
 
     Freeze {}: Post("/freeze"), FreezeBody => UserBody;

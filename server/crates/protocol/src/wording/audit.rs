@@ -78,6 +78,12 @@ impl Wording for AuditDetail {
                 requested_by,
                 reason,
             } => decision("reject", digest, requested_by, reason),
+            Self::ApprovalWithdrawn { action, digest } => {
+                format!(
+                    "withdraw the request for approval of {action} ({})",
+                    digest.text()
+                )
+            }
             Self::JobAdvanced { done, count } => {
                 format!("with this transaction, the job has done {done} of its {count} items")
             }

@@ -76,6 +76,10 @@ fact!(
             requested_by: Verbatim,
             reason: Verbatim,
         },
+        ApprovalWithdrawn {
+            action: ActionKind,
+            digest: Verbatim,
+        },
         /// `done` includes the items of this transaction, and `count` is the size of its job.
         JobAdvanced {
             done: u32,

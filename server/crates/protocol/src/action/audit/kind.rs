@@ -31,7 +31,7 @@ pub enum AuditKind {
     Copy,
     Move,
     Batch,
-    /// An approval was requested, given or rejected.
+    /// An approval was requested, given or rejected, or its request was withdrawn.
     Approval,
     /// A job was stopped. Its transactions have the kinds of their actions.
     Job,

@@ -83,6 +83,10 @@ fn approvals() -> Vec<AuditDetail> {
             requested_by: text("ann"),
             reason: text("not now"),
         },
+        ApprovalWithdrawn {
+            action: ActionKind::Release,
+            digest: text("5f0c"),
+        },
         ApprovedBy { user: text("bob") },
     ]
 }

@@ -47,6 +47,7 @@ fn operation_refusals() {
         OtherPlanReviewed,
         OwnApprovalRequest,
         NotApprover,
+        NotRequester,
         DecisionReasonTooLong,
         TooManyApprovalRequests,
         UnsupportedSelection,

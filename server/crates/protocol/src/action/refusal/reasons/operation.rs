@@ -62,6 +62,9 @@ reasons! {
         #[refusal(Forbidden, "only administrators and approvers can approve or reject requests")]
         NotApprover,
 
+        #[refusal(Forbidden, "only the requester can withdraw a request; an approver can reject it")]
+        NotRequester,
+
         #[refusal(BadRequest, "the reason must be at most 500 characters long")]
         DecisionReasonTooLong,
 
