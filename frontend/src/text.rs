@@ -139,7 +139,7 @@ pub const ALL_DATA_LIMITS: &str =
 
 // Texts of the review dialog.
 pub const CHANGED_BODY: &str = "Nothing was changed. Review the new plan below, then accept it.";
-pub const GONE_BODY: &str = "The znode was deleted by someone else. This console did nothing.";
+pub const GONE_BODY: &str = "The znode was deleted in the meantime. Your action was not executed.";
 pub const OUTCOME_UNKNOWN_BODY: &str = "The connection was lost during the action. It may have succeeded. It is safe to retry: the action never runs twice.";
 pub const CONSOLE_RESTARTED: &str =
     "The console has restarted in the meantime. The audit log will show the result.";

@@ -184,7 +184,9 @@ async fn holder_releases_during_review(browser: &Browser, kazoo: &Peer) {
     browser.fill("plan-confirm", "lock").await;
     browser.wait_until_enabled(EXECUTE, true).await;
     kazoo.release("bob").await.unwrap();
-    browser.find(CHANGED).await;
+    browser
+        .wait_for_text(CHANGED, "Your action was not executed")
+        .await;
     assert!(!browser.is_enabled(EXECUTE).await, "the plan has changed");
 
     browser
