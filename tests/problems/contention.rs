@@ -76,6 +76,7 @@ async fn report_of_a_stuck_lock_has_its_explanation() {
     let key = format!("lock:{LOCK}");
     let report = wait_for_report(&fixture.console, &key, "## Contention").await;
     assert!(report.contains("report causes "), "{report}");
+    assert!(report.contains("In the recording from "), "{report}");
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use harness::lock_fixture::matching_lock;
+use harness::lock_fixture::{matching_lock, release_action};
 use harness::waits::{
     acquire_in, assert_no_deadlock, create_object, get_deadlocks, get_waits, start_fixture,
 };
@@ -11,6 +11,8 @@ use harness::{Fixture, ObjectState, Peer};
 use serde_json::json;
 use zooscope_protocol::FindingCode;
 use zooscope_protocol::stream::view::{Deadlock, FindingList};
+
+use crate::problems::wait_for_report;
 
 async fn wait_for_confirmed_deadlock(fixture: &Fixture) -> Deadlock {
     let is_confirmed = |deadlocks: &Vec<Deadlock>| deadlocks.len() == 1 && deadlocks[0].confirmed;
@@ -102,15 +104,24 @@ async fn deadlock_is_reported_with_its_cycle() {
         );
     }
 
-    // Delete the suggested znode.
-    let observer = fixture.client().await;
-    observer.delete(victim.member.as_str(), None).await.unwrap();
+    let console = &fixture.console;
+    let key = "deadlock:/a,/b";
+    wait_for_report(console, key, "Detected").await;
+
+    let holder = console.wait_for_holder(victim.lock.as_str()).await;
+    assert_eq!(holder.path, victim.member);
+    console.execute_action(&release_action(&holder)).await;
     peer.wait_for_state(&ann_b, ObjectState::Holding).await;
 
     fixture
         .console
         .wait_for_json("/clusters/test/deadlocks", Vec::<Deadlock>::is_empty)
         .await;
+
+    let release = format!("Force-released by {} (/b)", harness::account());
+    let report = wait_for_report(console, key, &release).await;
+    assert!(report.contains(": Began\n"), "{report}");
+    eprintln!("{report}");
 }
 
 #[tokio::test]

@@ -89,8 +89,8 @@ async fn contention(
         let is_unknown = profile.figures.lacks_holders && profile.figures.waiting_ms > Some(0);
         return is_unknown.then(|| format!("## Contention\n\n{UNKNOWN_HOLDERS}"));
     };
-    let period = (explanation.change).map_or((profile.from, None), |it| (it.since, it.until));
-    let causes = describe_causes(period, &explanation.causes);
+    let change = explanation.change.map(|it| (it.since, it.until));
+    let causes = describe_causes(change, (profile.from, profile.to), &explanation.causes);
     Some(format!("## Contention\n\n{causes}"))
 }
 
@@ -108,18 +108,21 @@ async fn backlog(
     let mut profile = context.read(request).await.ok()?;
 
     let explanation = profile.queues.pop()?.explanation?;
-    let period = (explanation.change).map_or((profile.from, None), |it| (it.since, it.until));
-    let causes = describe_causes(period, &explanation.causes);
+    let change = explanation.change.map(|it| (it.since, it.until));
+    let causes = describe_causes(change, (profile.from, profile.to), &explanation.causes);
     Some(format!("## Backlog\n\n{causes}"))
 }
 
 fn describe_causes(
-    (since, until): (Timestamp, Option<Timestamp>),
+    change: Option<(Timestamp, Option<Timestamp>)>,
+    (from, to): (Timestamp, Timestamp),
     causes: &[impl ToString],
 ) -> String {
-    let period = match until {
-        Some(until) => format!("From {since:#} to {until:#}"),
-        None => format!("Since {since:#}"),
+    let period = match change {
+        Some((since, Some(until))) => format!("From {since:#} to {until:#}"),
+        Some((since, None)) => format!("Since {since:#}"),
+        // Without a change, the figures do not show when their cause began.
+        None => format!("In the recording from {from:#} to {to:#}"),
     };
     let causes = causes.iter().map(|it| escape(&it.to_string()));
     format!("{period}: {}", Vec::from_iter(causes).join(" "))

@@ -1,12 +1,12 @@
 //! The steps in the course of a problem. Redact blockers and actions first.
 
 use super::event::{action, changes_znodes};
-use crate::action::audit::AuditOutcome;
+use crate::action::audit::{AuditKind, AuditOutcome};
 use crate::fact::Verbatim;
 use crate::finding::holds::HoldStart;
 use crate::history::event::EventNote;
 use crate::history::problem::{Blocker, HoldEnd, ProblemRow, ProblemState, ProblemStep, StepKind};
-use crate::{Event, Timestamp};
+use crate::{Event, Timestamp, ZnodePath};
 
 impl ProblemRow {
     /// Returns the steps of the problem's most recent occurrence, built from all blockers and
@@ -14,8 +14,11 @@ impl ProblemRow {
     pub fn steps(&self, blockers: &[Blocker], actions: &[Event]) -> Vec<ProblemStep> {
         let mut steps: Vec<ProblemStep> = blockers.iter().flat_map(hold_steps).collect();
 
+        // The start of a hold is also the start of its lock's problem. A deadlock begins later
+        // than its holds, with the wait that closes the cycle.
         let is_explained = |began: &Timestamp| {
-            self.since == Some(*began) || steps.iter().any(|step| step.at <= *began)
+            let is_hold_start = self.cycle.is_empty() && steps.iter().any(|step| step.at <= *began);
+            is_hold_start || self.since == Some(*began)
         };
         let began = self.began.filter(|began| !is_explained(began));
 
@@ -24,7 +27,11 @@ impl ProblemRow {
             self.since
                 .map(|at| step(at, StepKind::Detected, "Detected")),
         );
-        steps.extend(actions.iter().filter_map(action_step));
+        steps.extend(
+            actions
+                .iter()
+                .filter_map(|event| action_step(event, self.other_subject(event))),
+        );
         steps.extend(self.until.map(|at| {
             match self.state {
                 ProblemState::Unwatched => step(at, StepKind::Unwatched, "No longer watched"),
@@ -46,6 +53,26 @@ impl ProblemRow {
         steps.sort_by_key(|step| (step.at, step.kind));
         steps.dedup();
         steps
+    }
+
+    /// Returns the lock or znode of an action, unless it is the one that the problem's title names.
+    fn other_subject<'a>(&'a self, action: &'a Event) -> Option<&'a ZnodePath> {
+        let path = action.path.as_ref()?;
+        if self
+            .finding
+            .about
+            .path()
+            .is_some_and(|own| path.is_within(own))
+        {
+            return None;
+        }
+
+        let locks = self
+            .finding
+            .locks()
+            .into_iter()
+            .filter(|lock| path.is_within(lock));
+        locks.max_by_key(|lock| lock.depth()).or(Some(path))
     }
 }
 
@@ -95,7 +122,7 @@ fn hold_steps(blocker: &Blocker) -> Vec<ProblemStep> {
     steps
 }
 
-fn action_step(event: &Event) -> Option<ProblemStep> {
+fn action_step(event: &Event, subject: Option<&ZnodePath>) -> Option<ProblemStep> {
     let EventNote::Action {
         kind,
         user,
@@ -118,6 +145,12 @@ fn action_step(event: &Event) -> Option<ProblemStep> {
     };
     let (label, note) = action(*kind, user, *outcome, note);
 
+    // An eviction is about a session, whichever locks it frees.
+    let label = match subject.filter(|_| changes_znodes(*kind) && *kind != AuditKind::Evict) {
+        Some(subject) => format!("{label} ({subject})"),
+        None => label,
+    };
+
     Some(ProblemStep {
         note,
         ..step(event.at, step_kind, label)
@@ -127,7 +160,7 @@ fn action_step(event: &Event) -> Option<ProblemStep> {
 #[cfg(all(test, feature = "facts"))]
 mod tests {
     use super::*;
-    use crate::action::audit::{AuditDetail, AuditKind};
+    use crate::action::audit::AuditDetail;
     use crate::action::refusal::ExecutionRefusal;
 
     fn step_of(kind: AuditKind, outcome: AuditOutcome, detail: Option<AuditDetail>) -> ProblemStep {
@@ -140,7 +173,7 @@ mod tests {
         };
         let event = Event::of_note(1, Timestamp(0), None, note);
 
-        action_step(&event).unwrap()
+        action_step(&event, None).unwrap()
     }
 
     #[test]
