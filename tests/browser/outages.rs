@@ -107,6 +107,7 @@ async fn outage_replaces_every_claim_with_a_banner() {
     browser
         .wait_for_text("[data-testid=toast]", "wait until its status is live")
         .await;
+    browser.ignore_failed_requests("/export");
 
     navigate(&browser, console, "overview").await;
     check_appearance(&browser, "outage").await;

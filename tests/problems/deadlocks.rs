@@ -121,7 +121,6 @@ async fn deadlock_is_reported_with_its_cycle() {
     let release = format!("Force-released by {} (/b)", harness::account());
     let report = wait_for_report(console, key, &release).await;
     assert!(report.contains(": Began\n"), "{report}");
-    eprintln!("{report}");
 }
 
 #[tokio::test]
