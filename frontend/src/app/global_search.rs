@@ -1,10 +1,11 @@
 //! The search field of the top bar. It offers bookmarks, recent paths and commands, and finds
-//! locks, queues and sessions through the stream, and znodes over HTTP.
+//! locks, queues and sessions through the stream, and clients and znodes over HTTP.
 
 use std::time::Duration;
 
 use leptos::html::Input;
 use leptos::prelude::*;
+use zooscope_protocol::api::request::ClientListRequest;
 use zooscope_protocol::stream::view::{LockList, QueueList, SessionList};
 use zooscope_protocol::tree::search::{Excerpt, SearchMatch};
 use zooscope_protocol::{Session, ZnodePath};
@@ -15,7 +16,7 @@ use crate::components::{Icon, PathSyntax, dynamic, follow_suggestions, icon, pat
 use crate::pages::tree::dialog_view;
 use crate::pages::tree::search::excerpt;
 use crate::router::Page;
-use crate::state::{ClusterState, SavedPaths, ZnodeSearch, use_view, views};
+use crate::state::{ClusterState, SavedPaths, Stream, ZnodeSearch, use_request, use_view, views};
 use crate::text;
 
 const MAX_RESULTS_PER_KIND: u32 = 6;
@@ -339,6 +340,17 @@ fn follow_results(
         })
     });
 
+    // The recording also knows the clients that have no znode at the moment.
+    let moment = expect_context::<Stream>().clock.moment;
+    let clients = use_request(move || {
+        Some(ClientListRequest {
+            q: searched().filter(|query| !query.starts_with('/'))?,
+            from: None,
+            to: moment.get(),
+            limit: Some(MAX_RESULTS_PER_KIND),
+        })
+    });
+
     // The znode search finds only complete paths, so a partly typed path is completed separately.
     let partial_path = Signal::derive(move || {
         Some(settled_query.get()).filter(|text| !text.is_empty() && !text.ends_with('/'))
@@ -373,6 +385,15 @@ fn follow_results(
         if !are_current || text.starts_with('/') {
             results.retain(|result| result.contains(&text));
         }
+
+        clients.value(|list| {
+            for name in &list.names {
+                results.push(SearchResult::of_page(
+                    Page::Client(name.clone()),
+                    name.clone(),
+                ));
+            }
+        });
 
         // The server also finds sessions by the locks they hold. Show only those whose visible text
         // matches.
