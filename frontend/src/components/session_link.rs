@@ -29,6 +29,12 @@ pub(crate) fn named_client_link(client: NamedClient) -> AnyView {
     view! { <a class="link client-link" href=href title=title>{label}</a> }.into_any()
 }
 
+/// Like [`client_link`], but a long name is truncated.
+pub(crate) fn client_cell(name: &str) -> AnyView {
+    let href = expect_context::<Router>().live_href(Page::Client(name.to_owned()));
+    view! { <a href=href>{name_text(&escape_invisible(name))}</a> }.into_any()
+}
+
 /// Renders a sentence with a [`client_link`] for each of the `names` in it. Invisible characters
 /// are escaped.
 pub(crate) fn linked_names(text: &str, names: &BTreeSet<String>) -> AnyView {

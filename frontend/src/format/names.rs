@@ -192,7 +192,9 @@ pub fn split_at_names<'a>(sentence: &'a str, names: &BTreeSet<String>) -> Vec<&'
 
 /// Whether a client is known only by its IP address.
 pub fn is_address(name: &str) -> bool {
-    name.parse::<std::net::IpAddr>().is_ok()
+    name.trim_matches(['[', ']'])
+        .parse::<std::net::IpAddr>()
+        .is_ok()
 }
 
 pub fn short_session(session: SessionId) -> String {

@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use zooscope_protocol::history::backlog::RankedQueue;
 use zooscope_protocol::{
-    DeadLetterOrigin, Finding, FindingCode, Queue, QueueKind, QueueState, Severity, ZnodePath,
+    DeadLetterOrigin, FindingCode, Queue, QueueKind, QueueState, Severity, ZnodePath,
 };
 
 /// The groups of the list of queues, in the order in which they appear.
@@ -40,15 +40,15 @@ pub fn queue_weights(queues: &[RankedQueue]) -> Vec<(String, u64)> {
     behind.into_iter().chain(others).map(weight).collect()
 }
 
-/// Whether a queue has a problem other than being slow. Many poison items are repeated work, and
-/// only a single one counts.
-pub fn is_stuck(queue: &Queue) -> bool {
-    let warnings = || (queue.findings.iter()).filter(|it| it.severity >= Severity::Warn);
-    let is_poison = |finding: &&Finding| finding.code() == FindingCode::PoisonLoop;
+/// Whether a queue has a problem other than being slow. A poison item counts, unless `ranked`
+/// explains it as one of several items that come back.
+pub fn is_stuck(queue: &Queue, ranked: Option<&RankedQueue>) -> bool {
+    let returning = ranked.and_then(|it| it.explanation.as_ref()?.returning_items);
+    let mut warnings = (queue.findings.iter()).filter(|it| it.severity >= Severity::Warn);
 
-    warnings().any(|finding| match finding.code() {
+    warnings.any(|finding| match finding.code() {
         FindingCode::QueueGrows | FindingCode::QueueTooDeep | FindingCode::ItemWaitsLong => false,
-        FindingCode::PoisonLoop => warnings().filter(is_poison).count() == 1,
+        FindingCode::PoisonLoop => returning <= Some(1),
         _ => true,
     })
 }

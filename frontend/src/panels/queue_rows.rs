@@ -18,6 +18,7 @@ use crate::format::{Level, UNKNOWN, format_latency, format_number, or_unknown};
 use crate::lists::{OTHERS_CLASS, is_stuck};
 use crate::panels::cells::oldest_item_age;
 use crate::panels::list::{Column, Row, Table, cells, grid, row_attributes, sortable_title};
+use crate::panels::problem::parts::named_client;
 use crate::panels::queue_ranking::QueueRanking;
 use crate::panels::ranking::{Cause, cause_text, labelled_bar, trend_spark};
 use crate::router::{Page, Router, UrlOption};
@@ -224,13 +225,15 @@ fn cause(row: QueueRow) -> AnyView {
     };
 
     let cause = Memo::new(move |_| {
-        let is_stuck = queue.read().as_ref().is_some_and(is_stuck);
-        Cause::of_queue(row.ranking.profile, row.ranked.read().as_ref()?).filter(|_| !is_stuck)
+        let ranked = row.ranked.read();
+        let is_stuck = (queue.read().as_ref()).is_some_and(|it| is_stuck(it, ranked.as_ref()));
+        Cause::of_queue(row.ranking.profile, ranked.as_ref()?).filter(|_| !is_stuck)
     });
     let state = Memo::new(move |_| {
         let problem = problem.read();
         let state = text::queue_row_state(queue.read().as_ref()?, problem.as_ref());
-        let blocker = BTreeSet::from_iter(problem.as_ref().and_then(|it| it.blocker.clone()));
+        let blocker = problem.as_ref().and_then(|it| it.blocking_client.as_ref());
+        let blocker = BTreeSet::from_iter(blocker.and_then(|it| named_client(it).name));
         Some((state, blocker)).filter(|it| badge.get().is_none_or(|(label, _)| label != it.0))
     });
     let detail = Memo::new(move |_| {

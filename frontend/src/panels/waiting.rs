@@ -17,8 +17,8 @@ use crate::router::{Router, SELECTED, ZOOM};
 use crate::state::Rewind;
 use crate::text;
 use crate::timeline::{
-    CHART_WIDTH, Layer, Selection, TimeRange, average_in, bar_at, bar_averages, bar_axis,
-    gap_sides, remaining_waiting, selected_bars, stacked_shapes, waiting_top, whole_bars,
+    CHART_WIDTH, Layer, Selection, TimeRange, average_in, bar_at, bar_axis, gap_sides,
+    remaining_waiting, selected_bars, stacked_shapes, uncounted_sides, waiting_top, whole_bars,
 };
 
 /// What a drag in the chart does.
@@ -88,7 +88,7 @@ pub(crate) fn waiting_chart(
         Memo::new(move |_| profile.with_chart(|chart| Some(waiting_top(chart, &chart.total))));
     let gaps = Memo::new(move |_| {
         let sides = profile.with_chart(|chart| {
-            let mut sides = bar_averages(chart, &chart.total).unknown_sides(range.get());
+            let mut sides = uncounted_sides(chart, &chart.recorded_ms);
             sides.extend(gap_sides(range.get(), &profile.gaps()));
             Some(sides)
         });

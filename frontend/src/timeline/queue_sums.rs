@@ -1,7 +1,6 @@
 //! Takes the lines and the distributions of a queue from its history of sums.
 
 use zooscope_protocol::history::backlog::{ConsumerWork, QueueWork};
-use zooscope_protocol::history::contention::WaitingChart;
 use zooscope_protocol::history::queue::{QueueDetailFigures, QueueHistory};
 
 use crate::timeline::Steps;
@@ -53,12 +52,6 @@ pub fn busy_percents(work: &QueueWork, consumer: &ConsumerWork) -> Vec<u64> {
 pub fn busy_top(work: &QueueWork) -> u64 {
     let all = work.consumers.iter().flat_map(|it| busy_percents(work, it));
     ((all.max().unwrap_or(0) + 50) / 100).max(1) * 100
-}
-
-/// Returns steps that have a value wherever the consumers are known.
-pub fn detailed_steps(chart: &WaitingChart, work: &QueueWork) -> Steps {
-    let known = work.detailed_ms.iter().map(|it| (*it > 0).then_some(1.0));
-    Steps::of_columns(chart.from, chart.bar_ms, &Vec::from_iter(known))
 }
 
 #[cfg(test)]

@@ -134,6 +134,25 @@ pub fn coarse_averages(chart: &WaitingChart, millis: &[u64]) -> Steps {
     Steps::of_columns(from, chart.bar_ms * BARS as u64, &Vec::from_iter(averages))
 }
 
+/// Returns the left and right edge of each run of bars in which nothing was `counted_ms`. The sums
+/// trail the present by a few seconds, so a short run at the end is left out.
+pub fn uncounted_sides(chart: &WaitingChart, counted_ms: &[u64]) -> Vec<(f64, f64)> {
+    const MAX_LAG_MS: u64 = 5_000;
+
+    let lagging = MAX_LAG_MS.div_ceil(chart.bar_ms.max(1)) as usize;
+    let end = counted_ms
+        .iter()
+        .rposition(|it| *it > 0)
+        .map(|last| last + 1);
+    let lag_start = end.filter(|end| end + lagging >= counted_ms.len());
+
+    let known = counted_ms.iter().enumerate().map(|(bar, millis)| {
+        (*millis > 0 || lag_start.is_some_and(|start| bar >= start)).then_some(1.0)
+    });
+    Steps::of_columns(chart.from, chart.bar_ms, &Vec::from_iter(known))
+        .unknown_sides(bar_axis(chart))
+}
+
 /// Returns the number of bars over which [`rates_per_minute`] averages.
 pub fn rate_window(chart: &WaitingChart) -> usize {
     60_000_u64.div_ceil(chart.bar_ms.max(1)) as usize
@@ -304,6 +323,15 @@ mod tests {
         assert_eq!(widened(1_500, 3_200), (1_000, 4_000));
         assert_eq!(widened(1_000, 3_000), (1_000, 3_000));
         assert_eq!(widened(-500, 4_000), (0, 4_000));
+    }
+
+    #[test]
+    fn gap_is_hatched_but_not_the_newest_bar() {
+        let mut chart = chart();
+        assert_eq!(uncounted_sides(&chart, &[1, 0, 1, 0]), [(250.0, 500.0)]);
+
+        chart.bar_ms = 60_000;
+        assert_eq!(uncounted_sides(&chart, &[1, 1, 0, 0]), [(500.0, 1_000.0)]);
     }
 
     #[test]

@@ -7,7 +7,6 @@ use zooscope_protocol::api::link::LinkClient;
 use zooscope_protocol::api::request::ClientProfileRequest;
 use zooscope_protocol::history::client::{ClientProfile, ConsumedQueue};
 use zooscope_protocol::history::contention::{MAY_BE_ELECTION, RankedLock, UNKNOWN_HOLDERS};
-use zooscope_protocol::zookeeper::address::host_of;
 
 use crate::api;
 use crate::components::{
@@ -18,6 +17,7 @@ use crate::format::{format_latency, format_number, location_facts, or_unknown};
 use crate::panels::lanes::session_fact;
 use crate::panels::problem::headline::session_headline;
 use crate::panels::profile::{Profile, ProfileChoice};
+use crate::panels::waiting::selection_note;
 use crate::router::{Page, Router};
 use crate::state::{Fetch, Stream, use_fetch};
 use crate::text;
@@ -94,6 +94,7 @@ pub(crate) fn client_page(name: String) -> AnyView {
                 {when(move || !router.is_rewound(), span_control)}
             </header>
             <div class="body session-body panels">
+                {selection_note(profile)}
                 <p class="lock-facts" data-testid="client-facts">
                     <span>{dynamic(period)}</span> {place_facts(name, client)} {links}
                 </p>
@@ -132,7 +133,7 @@ fn place_facts(name: StoredValue<String>, client: Fetch<ClientProfile>) -> AnyVi
     let places = Memo::new(move |_| {
         let places = client.last_value(|client| {
             let mut places = location_facts(client.location.as_deref(), &name.read_value());
-            let host = client.address.as_deref().map(host_of);
+            let host = client.host.as_deref();
             if let Some(host) = host.filter(|it| places.is_empty() && *it != *name.read_value()) {
                 places.push(("Host", host.to_owned()));
             }

@@ -158,8 +158,11 @@ pub(super) fn waiting_notes(profile: Profile) -> AnyView {
                 let note = has_standbys.then_some(text::POSSIBLE_STANDBYS);
                 let note = note.or(has_unseen.then_some(text::UNSEEN_WAITERS));
                 let note = note.or(figures.lacks_holders.then_some(UNKNOWN_HOLDERS));
-                let has_hosts =
-                    profile.path.is_some() && profile.clients.iter().any(|it| is_address(&it.name));
+                let has_hosts = profile.path.is_some()
+                    && profile.clients.iter().any(|client| {
+                        is_address(&client.name)
+                            && Some(2 * client.acquisitions) > figures.acquisitions
+                    });
                 let note = note.or(has_hosts.then_some(text::UNNAMED_CLIENTS));
                 Some(
                     note.or(profile.is_partial.then_some(text::PARTIAL_SUMS))?

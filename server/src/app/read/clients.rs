@@ -10,6 +10,7 @@ use zooscope_protocol::api::request::{
 use zooscope_protocol::history::RecordedContender;
 use zooscope_protocol::history::client::{ClientList, ClientProfile, recorded_name};
 use zooscope_protocol::stream::view::{SessionQuery, SessionsQuery};
+use zooscope_protocol::zookeeper::address::host_of;
 use zooscope_protocol::{Refusal, Session, View};
 
 use super::history::{time_range, with_sums};
@@ -33,9 +34,15 @@ impl Read for ClientProfileRequest {
             let locks = read(times, Scope::LocksSinceRecorded)?;
             let queues = read(times, Scope::Queues)?;
             let visits = client_visits(&[&locks, &queues], &name);
-            Ok((consumed_queues(&queues, &name), visits))
+
+            // A host without a visit would confirm a guess at a masked name.
+            let host = [&locks, &queues]
+                .into_iter()
+                .find_map(|it| it.hosts.get(&*name));
+            let host = host.filter(|_| !visits.is_empty()).map(ToString::to_string);
+            Ok((consumed_queues(&queues, &name), visits, host))
         });
-        let (mut queues, visits) = sums.await?;
+        let (mut queues, visits, host) = sums.await?;
         queues.truncate(MAX_QUEUES);
 
         let turns = last_turns(&source, &self.name, visits).await;
@@ -54,6 +61,7 @@ impl Read for ClientProfileRequest {
 
         Ok(ClientProfile {
             queues,
+            host: (address.as_deref().map(host_of).map(str::to_owned)).or(host),
             address,
             location,
             sessions: sessions.iter().map(|it| it.session).collect(),

@@ -9,7 +9,7 @@ use zooscope_protocol::history::contention::{
 };
 
 use super::head::present_line;
-use crate::components::{client_link, keyed_rows, latest, text_of, time_shapes, when};
+use crate::components::{client_cell, keyed_rows, latest, text_of, time_shapes, when};
 use crate::format::{format_latency, or_unknown};
 use crate::lists::{OTHERS_CLASS, Ranking};
 use crate::pages::locks::waiting::{lacks_holders, lock_figures, waiting_notes};
@@ -199,7 +199,7 @@ pub(super) fn clients_panel(
 
 fn client_row(holders: Holders, name: String) -> AnyView {
     let profile = holders.profile;
-    let link = client_link(&name);
+    let link = client_cell(&name);
     let name = StoredValue::new(name);
 
     let own = latest(move || {

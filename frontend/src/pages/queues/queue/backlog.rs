@@ -16,7 +16,7 @@ use crate::panels::queue_timeline::SampledQueue;
 use crate::panels::waiting::{Drag, bar_note, waiting_chart};
 use crate::text;
 use crate::timeline::{
-    Layer, TimeRange, bar_start, rate_window, rates_per_minute, remaining_waiting,
+    Layer, TimeRange, bar_start, busy_top, rate_window, rates_per_minute, remaining_waiting,
 };
 
 /// Why the queue is slow, and how the page shows that.
@@ -45,7 +45,10 @@ impl Slowness {
             })
         });
 
-        let is_stuck = Memo::new(move |_| sampled.queue.read().as_ref().is_some_and(is_stuck));
+        let is_stuck = Memo::new(move |_| {
+            let ranked = profile.with_queue(|it| Some(it.clone()));
+            (sampled.queue.read().as_ref()).is_some_and(|it| is_stuck(it, ranked.as_ref()))
+        });
         let any_story = SlowStory::follow(profile);
         let story = Memo::new(move |_| any_story.get().filter(|_| !is_stuck.get()));
         let is_wide = Memo::new(move |_| {
@@ -115,12 +118,21 @@ fn layers(profile: Profile) -> Option<Vec<Layer>> {
                     && until.is_none_or(|until| bar_start(chart, bar) < until);
                 if is_within { *millis } else { 0 }
             });
-            layer("during the change", "series-blamed", bars.collect())
+            layer(
+                "Waiting items during the change",
+                "series-blamed",
+                bars.collect(),
+            )
         });
 
         let mut layers = Vec::from_iter(changed);
         let usual = remaining_waiting(chart, &layers);
-        layers.insert(0, layer("Waiting items", "series-1", usual));
+        let name = if layers.is_empty() {
+            "Waiting items"
+        } else {
+            "at other times"
+        };
+        layers.push(layer(name, "series-1", usual));
         Some(layers)
     })
 }
@@ -179,7 +191,7 @@ fn figures(profile: Profile) -> Option<Vec<Figure>> {
         (millis as f64, format_latency(millis))
     }
     const LINES: [Line; 6] = [
-        ("Waiting items", false, |it| Some(average(it.waiting))),
+        ("Waiting, on average", false, |it| Some(average(it.waiting))),
         ("Arrived per minute", false, |it| {
             Some(average(it.arrived_per_minute))
         }),
@@ -238,7 +250,9 @@ fn blind_spot(profile: Profile) -> Option<&'static str> {
             .details
             .as_ref()
             .map_or(0, |it| it.recorded_ms);
-        let has_hosts = work.consumers.iter().any(|it| is_address(&it.name));
+        // A host that has several items at once probably runs several consumers.
+        let has_hosts =
+            busy_top(work) > 100 && work.consumers.iter().any(|it| is_address(&it.name));
 
         let note = (!queue.has_claims).then_some(UNSEEN_CONSUMERS);
         let note =

@@ -4,13 +4,13 @@ use leptos::prelude::*;
 use zooscope_protocol::history::backlog::{ConsumerWork, QueueWork};
 
 use crate::components::{
-    client_link, dynamic, keyed_rows, latest, show_more, text_of, time_shapes, when,
+    client_cell, dynamic, keyed_rows, latest, show_more, text_of, time_shapes, when,
 };
 use crate::format::{format_average, format_latency, or_unknown};
 use crate::panels::explanation::SlowStory;
 use crate::panels::profile::Profile;
 use crate::panels::waiting::change_line;
-use crate::timeline::{bar_axis, busy_percents, busy_top, detailed_steps, value_bars};
+use crate::timeline::{busy_percents, busy_top, uncounted_sides, value_bars};
 
 const FIRST_CONSUMERS: usize = 12;
 /// A consumer that had an item this recently counts as still working.
@@ -50,7 +50,7 @@ pub(super) fn consumer_table(profile: Profile, story: Memo<Option<SlowStory>>) -
     let gaps = Memo::new(move |_| {
         let sides = profile.with_queues(|profile| {
             let (chart, work) = (profile.chart.as_ref()?, profile.work.as_ref()?);
-            Some(detailed_steps(chart, work).unknown_sides(bar_axis(chart)))
+            Some(uncounted_sides(chart, &work.detailed_ms))
         });
         sides.unwrap_or_default()
     });
@@ -97,7 +97,7 @@ fn consumer_row(
     gaps: Memo<Vec<(f64, f64)>>,
     name: String,
 ) -> AnyView {
-    let link = client_link(&name);
+    let link = client_cell(&name);
     let name = StoredValue::new(name);
     let own = latest(move || {
         with_work(profile, |work| {

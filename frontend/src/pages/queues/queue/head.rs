@@ -11,10 +11,10 @@ use zooscope_protocol::{FindingCode, QueueState, Timestamp};
 use super::backlog::Slowness;
 use crate::components::{
     Icon, LinkSubject, application_chip, configured_links, duration, dynamic, elapsed, icon,
-    level_class, level_mark, mute_pill, path_links, prose, recipe_facts, settings_button,
-    short_time, text_of, when,
+    level_class, level_mark, mute_pill, named_client_link, path_links, prose, recipe_facts,
+    settings_button, short_time, text_of, when,
 };
-use crate::format::{Level, member_name};
+use crate::format::{Level, NamedClient};
 use crate::panels::cells::places_beside_name;
 use crate::panels::explanation::{SlowStory, slow_answer};
 use crate::panels::lanes::session_fact;
@@ -95,7 +95,11 @@ pub(super) fn headline(
         ..
     } = picture;
 
-    let blocker = Memo::new(move |_| Some(member_name(&stuck_claim.read().as_ref()?.consumer)));
+    let blocker = Memo::new(move |_| {
+        Some(NamedClient::of_member(
+            &stuck_claim.read().as_ref()?.consumer,
+        ))
+    });
     let predicate = move || match sampled.items_with(FindingCode::TakenLong).len() {
         0 | 1 => " is stuck on one item",
         _ => " has one of several stuck items",
@@ -103,9 +107,9 @@ pub(super) fn headline(
     let harm = Memo::new(move |_| listing_harm(picture.problem.read().as_ref()?));
     let sentence = move || match (harm.get(), blocker.get()) {
         (Some(harm), _) => harm.into_any(),
-        (None, Some(name)) => {
+        (None, Some(client)) => {
             let class = format!("client {}", level_class(level.get()));
-            view! { <span class=class data-testid="blocker">{name}</span> {predicate} }.into_any()
+            view! { <span class=class data-testid="blocker">{named_client_link(client)}</span> {predicate} }.into_any()
         }
         (None, None) => text_of(sampled.queue, text::queue_sentence).into_any(),
     };

@@ -70,6 +70,14 @@ impl ClientLabels {
         Ok(())
     }
 
+    /// Returns the host of each loaded name. Of several hosts, the one that was stored last wins.
+    pub(super) fn hosts(&self) -> BTreeMap<ClientName, ClientName> {
+        let by_id = BTreeMap::from_iter(&self.labels).into_values();
+        by_id
+            .filter_map(|[name, host]| name.clone().zip(host.clone()))
+            .collect()
+    }
+
     /// Returns the name of a loaded client, or else its host. `shows_names` says whether the reader
     /// may see all data of the lock or queue.
     pub(super) fn get(&self, id: i64, shows_names: bool) -> Option<ClientName> {

@@ -40,6 +40,7 @@ pub(super) fn read_range(
         }
         Kind::Queues => queues::read(database, query, &mut clients, &mut range)?,
     }
+    range.hosts = clients.hosts();
     range.name_sources = clients.sources;
     Ok(range)
 }

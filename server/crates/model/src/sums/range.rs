@@ -40,6 +40,8 @@ pub struct SumsRange {
     pub possible_elections: BTreeSet<ZnodePath>,
     /// For each client name, the subtrees that contain the znodes from which it was taken.
     pub name_sources: BTreeMap<ClientName, BTreeSet<ZnodePath>>,
+    /// The host of each client name. It may have names that the reader may not see in any cell.
+    pub hosts: BTreeMap<ClientName, ClientName>,
     pub gaps: Vec<RecordingGap>,
     /// The elections and outages of ZooKeeper, the oldest first.
     pub marks: Vec<EnsembleMark>,

@@ -124,7 +124,11 @@ impl LinkClient {
 
         Self {
             session: session.filter(|_| profile.sessions.len() == 1),
-            ..Self::new(location, Some(name), profile.address.as_deref())
+            ..Self::new(
+                location,
+                Some(name),
+                profile.address.as_deref().or(profile.host.as_deref()),
+            )
         }
     }
 

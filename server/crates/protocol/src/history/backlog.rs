@@ -30,6 +30,8 @@ pub struct BacklogExplanation {
     /// All the consumers that the causes blame.
     #[serde(default)]
     pub blamed_consumers: BTreeSet<String>,
+    /// The number of different items that come back, if that is one of the causes and it is known.
+    pub returning_items: Option<u64>,
     /// The lock for which the consumers wait, if that is one of the causes.
     pub lock: Option<ZnodePath>,
     /// Set if something has changed. `None` if the queue was behind for all the recorded time.
@@ -101,6 +103,10 @@ impl BacklogExplanation {
             headline: causes.first()?.headline(),
             advice: causes.first()?.advice().to_owned(),
             blamed_consumers: blamed.filter_map(|it| it.name.clone()).collect(),
+            returning_items: causes.iter().find_map(|cause| match cause {
+                BacklogCause::RepeatedWork { items, .. } => *items,
+                _ => None,
+            }),
             causes: Statement::all(causes),
             lock,
             change,

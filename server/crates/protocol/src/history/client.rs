@@ -19,6 +19,8 @@ pub struct ClientProfile {
     /// The `HOST:PORT` of the client's connection during its last recorded turns or claims in the
     /// range, or else in one of its `sessions`. `None` if no server reported it.
     pub address: Option<String>,
+    /// The host of `address`, or else the one that the sums have stored with the name.
+    pub host: Option<String>,
     /// The client's pod or host at the same time as `address`, if a look-up has found one.
     pub location: Option<Box<Location>>,
     /// The first 20 of the client's sessions that exist at the time `at`. A session without a znode
