@@ -336,7 +336,7 @@ async fn assert_counts_and_data_are_redacted(vic: &ApiClient, bob: &ApiClient) {
     }
 }
 
-fn views_of_secrets() -> [View; 19] {
+fn views_of_secrets() -> [View; 20] {
     let path = |path: &str| ZnodePath::parse(path).unwrap();
     [
         View::Overview,

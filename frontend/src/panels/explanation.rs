@@ -113,8 +113,7 @@ impl SlowStory {
     fn of(profile: Profile, was_slow: bool) -> Option<Self> {
         let times = profile.times()?;
         let is_lasting = profile.change().is_some_and(|(_, until)| until.is_none());
-        let is_ongoing_change =
-            is_lasting && (profile.is_current() || times.followed_until.is_none());
+        let is_ongoing_change = is_lasting && (profile.is_current() || times.is_followed);
         let (choice_number, made_at_ms) = (profile.choice_number.get(), browser_time_ms());
 
         if let Some(explanation) = profile.with_queue(|queue| queue.explanation.clone()) {

@@ -454,7 +454,7 @@ fn chart_times(range: TimeRange, moment: Option<Timestamp>, is_present: bool) ->
     ChartTimes {
         range: TimeRange::between(range.from, to),
         is_present,
-        followed_until: (!is_present).then_some(to),
+        is_followed: is_present,
         now: Timestamp(browser_time_ms()),
         offset_minutes: utc_offset_minutes(range.to),
     }

@@ -22,7 +22,7 @@ use crate::panels::problem::parts::named_client;
 use crate::panels::queue_ranking::QueueRanking;
 use crate::panels::ranking::{Cause, cause_text, labelled_bar, trend_spark};
 use crate::router::{Page, Router, UrlOption};
-use crate::state::OpenProblems;
+use crate::state::{OpenProblems, Rewind};
 use crate::text::{self, Outlook};
 
 const RATE_HINT: &str = "The average of the last minute";
@@ -209,6 +209,7 @@ fn mean_wait(row: QueueRow) -> AnyView {
 /// Renders the queue's state and the main cause of its backlog. If the queue is stuck or no cause
 /// is known, it shows the details of its state instead.
 fn cause(row: QueueRow) -> AnyView {
+    let rewind = expect_context::<Rewind>();
     let QueueRow { queue, problem, .. } = row;
 
     let badge = Memo::new(move |_| {
@@ -226,7 +227,9 @@ fn cause(row: QueueRow) -> AnyView {
 
     let cause = Memo::new(move |_| {
         let ranked = row.ranked.read();
-        let is_stuck = (queue.read().as_ref()).is_some_and(|it| is_stuck(it, ranked.as_ref()));
+        let began = problem.read().as_ref().and_then(|problem| problem.began);
+        let is_stuck = (queue.read().as_ref()).is_some_and(|it| is_stuck(it, ranked.as_ref()))
+            && !rewind.selects_before(began);
         Cause::of_queue(row.ranking.profile, ranked.as_ref()?).filter(|_| !is_stuck)
     });
     let state = Memo::new(move |_| {

@@ -398,6 +398,12 @@ impl Rewind {
         self.clock.moment.get()
     }
 
+    /// Whether the selected time ends before a problem that `began` then. That problem must not
+    /// replace the explanation of the selected time. Reactive.
+    pub(crate) fn selects_before(self, began: Option<Timestamp>) -> bool {
+        (self.selection.get()).is_some_and(|selection| Some(selection.range.to) <= began)
+    }
+
     /// Returns the acquisitions per second of all locks at the past moment that the page shows.
     /// They come from the map, because a rewound view has no rates. Reactive.
     pub(crate) fn recorded_rate(self) -> Option<f64> {

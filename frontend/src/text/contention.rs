@@ -32,8 +32,8 @@ pub struct ChartTimes {
     pub range: TimeRange,
     /// Whether `range` ends in the present.
     pub is_present: bool,
-    /// The time until which a change was followed. `None` for the present.
-    pub followed_until: Option<Timestamp>,
+    /// Whether the chart ends in the present, so that a change without an end still lasts.
+    pub is_followed: bool,
     pub now: Timestamp,
     pub offset_minutes: i64,
 }
@@ -66,7 +66,10 @@ impl ChartTimes {
     /// chart that reaches back to it would need.
     pub fn of_change(mut self, (since, until): (Timestamp, Option<Timestamp>)) -> String {
         self.range.from = self.range.from.min(since);
-        self.period(since, until.or(self.followed_until))
+        match until {
+            None if !self.is_followed => format!("from {}", self.time(since)),
+            _ => self.period(since, until),
+        }
     }
 
     /// Describes the part of a change that lies in the range.
@@ -189,7 +192,7 @@ mod tests {
                 to: Timestamp(now),
             },
             is_present: true,
-            followed_until: None,
+            is_followed: true,
             now: Timestamp(now),
             offset_minutes: 0,
         };

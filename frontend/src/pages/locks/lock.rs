@@ -30,6 +30,7 @@ use crate::panels::problem::tools::problem_tools;
 use crate::panels::profile::{Period, Profile, ProfileChoice};
 use crate::panels::waiting::selection_note;
 use crate::panels::{events, remedies};
+use crate::state::Rewind;
 use crate::text;
 use crate::timeline::{is_long_hold, is_long_wait};
 
@@ -53,6 +54,7 @@ struct Slowness {
 
 impl Slowness {
     fn follow(state: LockState, path: ZnodePath) -> Self {
+        let rewind = expect_context::<Rewind>();
         let time = ChosenTime::of_page();
 
         // In a thinned period the profile also supplies the distributions.
@@ -67,7 +69,10 @@ impl Slowness {
             })
         });
 
-        let is_stuck = Memo::new(move |_| head::is_stuck(state));
+        let is_stuck = Memo::new(move |_| {
+            let held = state.lock.read().as_ref().and_then(Lock::time_held);
+            head::is_stuck(state) && !rewind.selects_before(held.map(|held| held.since))
+        });
         let any_story = SlowStory::follow(profile);
         let story = Memo::new(move |_| any_story.get().filter(|_| !is_stuck.get()));
         // A stuck lock always shows single turns, and so does one whose waiters cannot be summed.

@@ -21,7 +21,7 @@ use crate::panels::list::{
 };
 use crate::panels::ranking::{Cause, cause_text, share_bar, share_of, trend_spark};
 use crate::router::{Page, Router};
-use crate::state::ClusterState;
+use crate::state::{ClusterState, Rewind};
 use crate::text;
 use crate::timeline::before_and_selected;
 
@@ -239,10 +239,12 @@ fn lock_cause(table: LockTable, path: StoredValue<ZnodePath>, lock: Row<Lock>) -
         )
     };
 
+    let rewind = expect_context::<Rewind>();
     let is_stuck = Memo::new(move |_| {
-        lock.read()
-            .as_ref()
-            .is_some_and(|it| it.deadlocked || it.blame.severity.is_some())
+        lock.read().as_ref().is_some_and(|it| {
+            let began = it.time_held().map(|held| held.since);
+            (it.deadlocked || it.blame.severity.is_some()) && !rewind.selects_before(began)
+        })
     });
     let cause = Memo::new(move |_| {
         let is_wanted = !is_stuck.get() && !shows_durations(table);

@@ -81,7 +81,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
     let own_problem = use_own_problem(FindingScope::Queue(znode.clone()));
     let sampled = SampledQueue::follow(znode, FIRST_ROWS);
     let picture = QueuePicture::follow(sampled, None);
-    let slowness = Slowness::follow(sampled);
+    let slowness = Slowness::follow(picture);
 
     let detail = Memo::new(move |_| match *sampled.queue.read() {
         _ if sampled.is_loading() || slowness.is_awaited.get() => DetailState::Loading,

@@ -12,8 +12,9 @@ use crate::panels::comparison::{Figure, comparison};
 use crate::panels::explanation::{ChosenTime, MIN_SUMMED, SlowStory, advice_note};
 use crate::panels::lanes::range_control;
 use crate::panels::profile::{Profile, ProfileChoice};
-use crate::panels::queue_timeline::SampledQueue;
+use crate::panels::queue_timeline::QueuePicture;
 use crate::panels::waiting::{Drag, bar_note, waiting_chart};
+use crate::state::Rewind;
 use crate::text;
 use crate::timeline::{
     Layer, TimeRange, bar_start, busy_top, rate_window, rates_per_minute, remaining_waiting,
@@ -33,7 +34,9 @@ pub(super) struct Slowness {
 }
 
 impl Slowness {
-    pub(super) fn follow(sampled: SampledQueue) -> Self {
+    pub(super) fn follow(picture: QueuePicture) -> Self {
+        let rewind = expect_context::<Rewind>();
+        let sampled = picture.sampled;
         let time = ChosenTime::of_page();
         let profile = Profile::follow(move || {
             Some(ProfileChoice {
@@ -48,6 +51,7 @@ impl Slowness {
         let is_stuck = Memo::new(move |_| {
             let ranked = profile.with_queue(|it| Some(it.clone()));
             (sampled.queue.read().as_ref()).is_some_and(|it| is_stuck(it, ranked.as_ref()))
+                && !rewind.selects_before(picture.began.get())
         });
         let any_story = SlowStory::follow(profile);
         let story = Memo::new(move |_| any_story.get().filter(|_| !is_stuck.get()));
