@@ -112,7 +112,7 @@ async fn slow_holder_is_found_from_the_overview() {
 
     open_screen(&browser, console, "locks").await;
     check_ranking(&browser).await;
-    check_selection(&browser).await;
+    check_selection(&browser, console).await;
 
     // The other lock, whose workers have kept their pace, shows no slowdown.
     open_screen(&browser, console, &format!("lock?path={CALM}&last=1h")).await;
@@ -249,10 +249,16 @@ async fn check_ranking(browser: &Browser) {
     browser.press_key(Key::Escape).await;
 }
 
-async fn check_selection(browser: &Browser) {
+async fn check_selection(browser: &Browser, console: &Console) {
     const SELECTION: &str = "[data-testid=selection]";
 
-    browser.move_mouse(CHART, [0.6, 0.8], true).await;
+    // The selection starts soon after the change, so that it is compared with the calm time.
+    let url = format!("/clusters/test/history/profile?path={SLOW}");
+    let profile: ContentionProfile = console.get_json(&url).await;
+    let since = profile.explanation.unwrap().change.unwrap().since;
+    let onset = (since.0 - profile.from.0) as f64 / (profile.to.0 - profile.from.0) as f64;
+    let shares = [onset + 0.1, onset + 0.3];
+    browser.move_mouse(CHART, shares, true).await;
     browser
         .wait_for_texts(SENTENCE, &["From ", "up from"])
         .await;

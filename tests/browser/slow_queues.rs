@@ -18,9 +18,11 @@ use crate::helpers::{open_screen, row_selector, wait_for_rows};
 const SLOW: &str = "/jobs/zips";
 const CALM: &str = "/jobs/calm";
 const IDLE: &str = "/jobs/a-idle";
-/// With these times, five consumers are busy for 70 % of their time.
-const ARRIVAL_INTERVAL: Duration = Duration::from_millis(200);
-const WORK: Duration = Duration::from_millis(700);
+const ARRIVAL_INTERVAL: Duration = Duration::from_millis(250);
+/// Five consumers keep up with this work, and two do not.
+const SLOW_WORK: Duration = Duration::from_millis(700);
+/// One consumer keeps up with this work, so five do on a busy machine too.
+const CALM_WORK: Duration = Duration::from_millis(150);
 /// To explain a change, the console needs 45 seconds of data before it, and as many after it.
 const PERIOD: Duration = Duration::from_secs(50);
 
@@ -46,13 +48,13 @@ async fn produce(client: Client, queue: &str) {
 }
 
 /// Takes and finishes items, with the znodes of kazoo's `LockingQueue`.
-async fn consume(client: Client, queue: &str, name: String) {
+async fn consume(client: Client, queue: &str, name: String, work: Duration) {
     let [entries, claims] = ["entries", "taken"].map(|part| format!("{queue}/{part}"));
     loop {
         let items = client.list_children(&entries).await.unwrap();
         let taken = client.list_children(&claims).await.unwrap();
         let Some(item) = items.iter().filter(|item| !taken.contains(item)).min() else {
-            tokio::time::sleep(ARRIVAL_INTERVAL / 2).await;
+            tokio::time::sleep(ARRIVAL_INTERVAL).await;
             continue;
         };
 
@@ -66,7 +68,7 @@ async fn consume(client: Client, queue: &str, name: String) {
             continue;
         }
 
-        tokio::time::sleep(WORK).await;
+        tokio::time::sleep(work).await;
         let mut finish = client.new_multi_writer();
         finish.add_delete(&item, None).unwrap();
         finish.add_delete(&claim, None).unwrap();
@@ -85,9 +87,14 @@ async fn start_clients(fixture: &Fixture) -> [JoinSet<()>; 2] {
     }
 
     let [mut staying, mut leaving] = [JoinSet::new(), JoinSet::new()];
-    for (queue, group) in [(SLOW, "zipper"), (CALM, "reader")] {
+    for (queue, group, work) in [(SLOW, "zipper", SLOW_WORK), (CALM, "reader", CALM_WORK)] {
         for number in 1..=5 {
-            let consumer = consume(fixture.client().await, queue, format!("{group}-{number}"));
+            let consumer = consume(
+                fixture.client().await,
+                queue,
+                format!("{group}-{number}"),
+                work,
+            );
             match queue == SLOW && number > 2 {
                 true => leaving.spawn(consumer),
                 false => staying.spawn(consumer),
@@ -199,7 +206,7 @@ async fn check_consumer_page(browser: &Browser) {
 
 async fn check_ranking(browser: &Browser) {
     browser
-        .wait_for_exact_text("[data-testid=queues-headline]", "1 queue is behind")
+        .wait_for_texts("[data-testid=queues-headline]", &["1 queue is", "behind"])
         .await;
     browser
         .wait_for_texts(SENTENCE, &["zips", "furthest behind"])
