@@ -17,7 +17,8 @@ use crate::state::ClusterState;
 /// rather than a client, and are ignored.
 const MAX_NEW_IN_SESSION: u32 = 8;
 /// The limit on consecutive new names at one lock or family. It catches clients that open a new
-/// session for each turn.
+/// session for each turn. Members that work at the same time are different clients, so each of them
+/// raises the limit by one.
 const MAX_NEW_AT_LOCK: u32 = 32;
 const MAX_NAME_BYTES: usize = 200;
 /// The number of names, sessions and families that are remembered.
@@ -58,13 +59,24 @@ impl Names {
         lock: &ZnodePath,
         member: &Member,
     ) -> Option<Arc<ClientKey>> {
+        self.key_among(state, lock, member, 0)
+    }
+
+    /// Like [`Self::key`], for a member that works at the same time as `peers` others.
+    pub(super) fn key_among(
+        &mut self,
+        state: &ClusterState,
+        lock: &ZnodePath,
+        member: &Member,
+        peers: u32,
+    ) -> Option<Arc<ClientKey>> {
         let member = state.client_names().named(member.clone());
         let znodes = || member.name_sources.paths().iter().chain([&member.path]);
 
         let name = member.identity.as_ref().filter(|name| {
             name.len() <= MAX_NAME_BYTES
                 && znodes().all(|znode| self.masks.can_see_data(znode))
-                && self.lasts(name, lock, member.session)
+                && self.lasts(name, lock, member.session, peers)
         });
         let outside = znodes().filter(|znode| name.is_some() && !znode.is_within(lock));
         let mut sources = Vec::from_iter(outside.map(lasting_directory));
@@ -82,14 +94,20 @@ impl Names {
     /// Whether a name seems to identify a client and not just one request. It does unless the
     /// session or the lock's family has had a long streak of names that were never seen before.
     /// Each call counts as one use of the name.
-    fn lasts(&mut self, name: &str, lock: &ZnodePath, session: Option<SessionId>) -> bool {
+    fn lasts(
+        &mut self,
+        name: &str,
+        lock: &ZnodePath,
+        session: Option<SessionId>,
+        peers: u32,
+    ) -> bool {
         let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(name);
         let is_new = self.seen.get(&hash).is_none();
         self.seen.renew(hash, ());
 
         let in_session = session.map_or(0, |id| streak(&mut self.new_in_session, id, is_new));
         let at_lock = streak(&mut self.new_at_family, family_pattern(lock), is_new);
-        in_session <= MAX_NEW_IN_SESSION && at_lock <= MAX_NEW_AT_LOCK
+        in_session <= MAX_NEW_IN_SESSION && at_lock.saturating_sub(peers) <= MAX_NEW_AT_LOCK
     }
 }
 

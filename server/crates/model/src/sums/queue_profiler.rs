@@ -246,8 +246,9 @@ impl QueueProfiler {
             return;
         };
 
+        let peers = crate::saturating_u32(queue.attempts.len());
         let attempt = Attempt {
-            client: self.names.key(revision, path, &consumer),
+            client: self.names.key_among(revision, path, &consumer, peers),
             session: consumer.session,
             since: since.unwrap_or(consumer.created),
             charged_until: queue.summed_until,

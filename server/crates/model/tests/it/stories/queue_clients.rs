@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 use zooscope_model::explanation::assess_queue;
+use zooscope_model::sums::SumsRange;
 use zooscope_model::{Input, Revision};
 use zooscope_protocol::Declaration;
 use zooscope_protocol::fact::Statement;
@@ -112,24 +113,10 @@ impl Story for QueueStory {
     }
 
     fn play(&self, seed: u64) -> Outcome {
-        let service = Service {
-            story: self,
-            world: World::new(&self.timing, seed),
-            waiting: RefCell::default(),
-            idle: RefCell::default(),
-            measured: RefCell::default(),
-        };
-        let mut tasks: Vec<Task<'_>> = vec![
-            Box::pin(service.produce()),
-            Box::pin(service.cause_fault()),
-            Box::pin(service.restart_measuring()),
-        ];
-        for session in 1..=self.consumers {
-            tasks.push(Box::pin(service.consume(session)));
-        }
+        let service = Service::new(self, seed);
 
         // The store reads queues without the sums of locks.
-        let mut range = service.world.run(tasks, service.first_revision(), TICK_MS);
+        let mut range = service.run();
         range.places.clear();
         range.columns.clear();
         assert!(range.queues.contains_key(&at(QUEUE)), "{range:?}");
@@ -157,6 +144,30 @@ impl Story for QueueStory {
             }
         }
         outcome
+    }
+}
+
+impl<'a> Service<'a> {
+    fn new(story: &'a QueueStory, seed: u64) -> Self {
+        Self {
+            story,
+            world: World::new(&story.timing, seed),
+            waiting: RefCell::default(),
+            idle: RefCell::default(),
+            measured: RefCell::default(),
+        }
+    }
+
+    fn run(&self) -> SumsRange {
+        let mut tasks: Vec<Task<'_>> = vec![
+            Box::pin(self.produce()),
+            Box::pin(self.cause_fault()),
+            Box::pin(self.restart_measuring()),
+        ];
+        for session in 1..=self.story.consumers {
+            tasks.push(Box::pin(self.consume(session)));
+        }
+        self.world.run(tasks, self.first_revision(), TICK_MS)
     }
 }
 
@@ -397,4 +408,30 @@ impl Service<'_> {
             self.world.sleep(self.world.draw(Time::Near(seconds))).await;
         }
     }
+}
+
+#[test]
+fn large_fleet_that_starts_at_once_keeps_its_names() {
+    let story = QueueStory {
+        name: "large fleet",
+        has_claims: true,
+        has_fields: false,
+        consumers: 50,
+        per_second: 1.0,
+        timing: Timing::new(1.0..2.0, 120.0),
+        fault: Fault::Burst,
+        shutdown: FOREVER,
+        truth: Truth::calm(),
+    };
+    let range = Service::new(&story, 1).run();
+
+    let (mut named, mut all) = (0, 0);
+    for cell in range.queue_cells(&at(QUEUE)) {
+        let consumers = cell.sums.details.iter().flat_map(|it| &it.consumers);
+        let workers = consumers.filter(|(name, _)| name.starts_with("worker-"));
+        named += workers.map(|(_, sums)| sums.count).sum::<u64>();
+        all += cell.sums.attempts.map_or(0, |it| it.count);
+    }
+    assert!(all > 100, "{all}");
+    assert_eq!(named, all);
 }
