@@ -42,7 +42,14 @@ impl Listing {
 
     /// Lists up to `limit` queues in which items have waited. A queue whose waits are unknown may
     /// be behind too, so it is listed last if it had items.
-    pub fn furthest_behind(range: &SumsRange, limit: usize) -> Self {
+    ///
+    /// A queue that has only just fallen behind still has a short mean wait. Half of the places
+    /// therefore go first to the queues whose backlog has swollen.
+    pub fn furthest_behind(
+        range: &SumsRange,
+        limit: usize,
+        kind_of: impl Fn(&ZnodePath) -> Option<QueueKind>,
+    ) -> Self {
         let mut ranked = Vec::new();
         for path in range.queues.keys() {
             let sums = total(range, path);
@@ -51,7 +58,11 @@ impl Listing {
             }
         }
         ranked.sort_by_key(|&(_, behind_ms, depth)| Reverse((behind_ms, depth)));
-        ranked.truncate(limit);
+        if ranked.len() > limit {
+            ranked[limit.div_ceil(2)..]
+                .sort_by_cached_key(|&(path, ..)| !has_swollen(range, path, kind_of(path)));
+            ranked.truncate(limit);
+        }
 
         Self {
             others: Some(range.queues.len() - ranked.len()),
@@ -115,6 +126,18 @@ pub fn profile(
         marks: range.marks.clone(),
         ..waiting_chart(sources.all, bars)
     });
+    if let Some(chart) = &chart {
+        // The newest bar has grown since the totals were read, and must not outgrow them.
+        let newer = waiting_chart(range, bars).recorded_ms;
+        for queue in &mut queues {
+            let times = newer.iter().zip(&chart.recorded_ms);
+            for (bar, (newer, older)) in queue.waiting_bars.iter_mut().zip(times) {
+                if newer > older {
+                    *bar = bar.saturating_mul(*older) / newer;
+                }
+            }
+        }
+    }
     let only = queues.first().filter(|_| is_one_queue && request.chart);
 
     BacklogProfile {
@@ -167,20 +190,30 @@ fn ranked_queue(
     }
 }
 
-/// Whether the `waiting` items are clearly more than before the change, and take a while at the
-/// queue's pace.
+/// Whether the `waiting` items are clearly more than before the change, and take a while.
 fn is_behind(explanation: &BacklogExplanation, waiting: u32, sums: &Sums) -> bool {
+    let usual = (explanation.change.as_ref()).map_or(0.0, |it| it.before.waiting);
+    f64::from(waiting) >= 2.0 * usual && takes_a_while(waiting, sums)
+}
+
+/// Whether clearly more items wait at the end of the range than on average, and take a while.
+fn has_swollen(range: &SumsRange, queue: &ZnodePath, kind: Option<QueueKind>) -> bool {
+    let sums = total(range, queue);
+    let mean = waiting_ms(&sums).unwrap_or(0) as f64 / sums.recorded_ms.max(1) as f64;
+    waiting_at_end(range, queue, kind == Some(QueueKind::Delay))
+        .is_some_and(|waiting| f64::from(waiting) >= 1.5 * mean && takes_a_while(waiting, &sums))
+}
+
+/// Whether the `waiting` items are enough work, at the queue's pace, to count as a backlog.
+fn takes_a_while(waiting: u32, sums: &Sums) -> bool {
     /// Each pair is a number of items, and the milliseconds that they take.
     const BOUNDS: [(u32, u64); 2] = [(10, 15_000), (5, 600_000)];
 
-    let usual = (explanation.change.as_ref()).map_or(0.0, |it| it.before.waiting);
     let finished = sums.items.map_or(0, |it| it.finished);
     let work_ms = (u64::from(waiting) * sums.recorded_ms).checked_div(finished);
-
-    f64::from(waiting) >= 2.0 * usual
-        && BOUNDS.iter().any(|&(items, millis)| {
-            waiting >= items && work_ms.is_none_or(|work_ms| work_ms >= millis)
-        })
+    BOUNDS
+        .iter()
+        .any(|&(items, millis)| waiting >= items && work_ms.is_none_or(|work_ms| work_ms >= millis))
 }
 
 /// Copies the sums of the queues in a period.
@@ -345,9 +378,11 @@ mod tests {
             past: &Past::only(unredacted),
             waiting: &WaitingItems::default(),
         };
-        profile(sources, request, listing, |it| {
-            (it.as_str() == "/delayed").then_some(QueueKind::Delay)
-        })
+        profile(sources, request, listing, kind_of)
+    }
+
+    fn kind_of(queue: &ZnodePath) -> Option<QueueKind> {
+        (queue.as_str() == "/delayed").then_some(QueueKind::Delay)
     }
 
     fn profile_of(range: &SumsRange, listing: &Listing) -> BacklogProfile {
@@ -422,7 +457,7 @@ mod tests {
     #[test]
     fn queues_are_ranked_by_their_wait_not_their_depth() {
         let range = range();
-        let all = profile_of(&range, &Listing::furthest_behind(&range, 50));
+        let all = profile_of(&range, &Listing::furthest_behind(&range, 50, kind_of));
 
         let rows = all.queues.iter();
         let rows = rows.map(|it| (it.path.as_str(), it.behind_ms, it.waiting, it.has_claims));
@@ -437,9 +472,47 @@ mod tests {
         assert_eq!(all.other_queues, 2);
         assert!(all.queues.iter().all(|it| it.figures.details.is_none()));
 
-        let first = profile_of(&range, &Listing::furthest_behind(&range, 2));
+        let first = profile_of(&range, &Listing::furthest_behind(&range, 2, kind_of));
         assert_eq!(first.queues, all.queues[..2]);
         assert_eq!(first.other_queues, 5);
+    }
+
+    #[test]
+    fn new_backlog_is_listed_among_longer_steady_waits() {
+        let listed = |depth| {
+            let mut range = range();
+            let sums = minute(depth, 3, 119);
+            (range.queues).insert(path("/quick"), vec![Cell { column: 0, sums }]);
+            Listing::furthest_behind(&range, 2, kind_of).paths
+        };
+
+        assert_eq!(listed(80), ["/stalled", "/quick"].map(path));
+        assert_eq!(listed(3), ["/stalled", "/claimed"].map(path));
+    }
+
+    #[test]
+    fn newest_bar_does_not_outgrow_totals_that_were_read_earlier() {
+        let waiting = |recorded_ms| {
+            vec![QueueWaiting {
+                recorded_ms,
+                waiting_ms: 20 * recorded_ms,
+            }]
+        };
+        let (mut newer, mut older) = (range(), range());
+        (newer.queue_waiting, older.queue_waiting) = (waiting(MINUTE_MS), waiting(45_000));
+
+        let sources = Sources {
+            range: &newer,
+            all: &older,
+            past: &Past::only(&newer),
+            waiting: &WaitingItems::default(),
+        };
+        let request = BacklogProfileRequest {
+            chart: true,
+            ..BacklogProfileRequest::default()
+        };
+        let profile = profile(sources, &request, &Listing::only(path("/stalled")), kind_of);
+        assert_eq!(profile.queues[0].waiting_bars, [20 * 45_000]);
     }
 
     #[test]

@@ -397,6 +397,7 @@ impl Read for BacklogProfileRequest {
         let is_restricted = !source.visible.visibility.is_unrestricted();
 
         let answer = with_sums(&source, move |read| {
+            let kind_of = |path: &ZnodePath| Some(present_queue(&revision, path)?.kind);
             let (listing, totals) = match self.path.clone() {
                 Some(path) => (Listing::only(path), None),
                 None => {
@@ -405,7 +406,10 @@ impl Read for BacklogProfileRequest {
                     let period = backlog::selected_period(&totals, &self);
                     let selected = period.map(|period| read(period, scope)).transpose()?;
                     let ranked = selected.as_ref().unwrap_or(&totals);
-                    (Listing::furthest_behind(ranked, limit), Some(totals))
+                    (
+                        Listing::furthest_behind(ranked, limit, kind_of),
+                        Some(totals),
+                    )
                 }
             };
             let scope = Scope::QueuesSinceRecorded(&listing.paths);
@@ -424,9 +428,7 @@ impl Read for BacklogProfileRequest {
                 past: &Past::new(unredacted.as_ref().unwrap_or(&sums), &read_all),
                 waiting: &waiting.unwrap_or_default(),
             };
-            Ok(backlog::profile(sources, &self, &listing, |path| {
-                Some(present_queue(&revision, path)?.kind)
-            }))
+            Ok(backlog::profile(sources, &self, &listing, kind_of))
         });
         answer.await
     }
