@@ -187,6 +187,14 @@ async fn check_queue_page(browser: &Browser) {
         )
         .await;
     assert_eq!(browser.count("[data-testid=consumer-row]").await, 5);
+
+    browser
+        .script("navigator.clipboard.writeText = async text => { window.copied = text }")
+        .await;
+    browser.click_selector("[data-testid$=copy-report]").await;
+    browser.wait_for_text(".toasts", "Copied the report").await;
+    let report: String = browser.script_as("return window.copied").await;
+    assert!(report.contains("instead of 5"), "{report}");
     check_appearance(browser, "slow-queue").await;
 
     // After zooming in, the timeline shows single items, and the cause stays the same.
@@ -269,6 +277,14 @@ async fn check_shared_link(browser: &Browser, console: &Console) {
     browser
         .wait_for_text(SELECTION_NOTE, "merged into wider bars")
         .await;
+
+    // A time before the recording gets no verdict.
+    let from = now - 1_800_000;
+    let page = format!("queues?selected={from}-{}", from + 60_000);
+    open_screen(browser, console, &page).await;
+    browser.wait_for_text(SENTENCE, "Nothing is recorded").await;
+    let headline = browser.text("[data-testid=queues-headline]").await;
+    assert!(!headline.contains("No queue"), "{headline}");
 }
 
 /// Saves the counted field together with a limit, whose problem then has a report.

@@ -65,16 +65,9 @@ pub(crate) fn Overview() -> impl IntoView {
         .into_any()
     };
 
-    // The verdict waits for the ranking, so that it is not green for a moment while a queue is
-    // behind.
-    let has_verdict = Memo::new(move |_| {
-        ready.get() && (summary.read().queues == 0 || !ranking.profile.is_awaited.get())
-    });
-    let problems = move || {
-        has_verdict
-            .get()
-            .then(|| verdict(has_deadlocks.get(), ranking))
-    };
+    let has_queues = Memo::new(move |_| summary.read().queues > 0);
+    let problems =
+        move || (ready.get()).then(|| verdict(has_deadlocks.get(), has_queues.get(), ranking));
     let open_problems = expect_context::<OpenProblems>();
     let is_clear = move || open_problems.current(|list| list.open) == Some(0);
 
@@ -101,7 +94,7 @@ pub(crate) fn Overview() -> impl IntoView {
     }
 }
 
-fn verdict(has_deadlocks: bool, ranking: QueueRanking) -> Option<AnyView> {
+fn verdict(has_deadlocks: bool, has_queues: bool, ranking: QueueRanking) -> Option<AnyView> {
     let router = expect_context::<Router>();
     let problems = expect_context::<OpenProblems>();
     let cluster = expect_context::<ClusterState>();
@@ -121,8 +114,11 @@ fn verdict(has_deadlocks: bool, ranking: QueueRanking) -> Option<AnyView> {
         return Some(link.into_any());
     }
 
+    // Only a ranking of the present tells that no queue is behind.
+    let profile = ranking.profile;
+    let is_checked = !has_queues || profile.is_current() || profile.error().is_some();
     let verdict = if cluster.has_evidence.get() {
-        no_problems.then_some(("pill ok", Icon::CHECK, "No problems found"))
+        (no_problems && is_checked).then_some(("pill ok", Icon::CHECK, "No problems found"))
     } else if cluster.thinned().is_some() {
         None
     } else {

@@ -108,6 +108,8 @@ fn answer(data: ListData<QueueList>, overview: Memo<Overview>, ranking: QueueRan
     let has_evidence = expect_context::<ClusterState>().has_evidence;
     let profile = ranking.profile;
 
+    let is_other_time = move || profile.is_loaded.get() && !profile.is_current();
+
     // The headline consists of a subject in the colour of a level, and the rest.
     let headline = Memo::new(move |_| {
         let overview = overview.read();
@@ -117,15 +119,16 @@ fn answer(data: ListData<QueueList>, overview: Memo<Overview>, ranking: QueueRan
 
         let behind = ranking.behind_phrase(data.limit.get().min(MAX_RANKED));
         let is_filtered = !data.query.read().is_empty();
-        Some(
-            match behind.filter(|_| overview.queue_totals.with_problem == 0) {
-                Some(behind) => ((behind, String::new()), Level::Warn),
-                None => (
-                    text::queues_headline(&overview.queue_totals, is_filtered),
-                    level,
-                ),
-            },
-        )
+        let has_problems = overview.queue_totals.with_problem > 0;
+        match behind.filter(|_| !has_problems) {
+            Some(behind) => Some(((behind, String::new()), Level::Warn)),
+            // The ranking of another time does not tell whether a queue is behind now.
+            None if !has_problems && is_other_time() => None,
+            None => Some((
+                text::queues_headline(&overview.queue_totals, is_filtered),
+                level,
+            )),
+        }
     });
     let headline = move || match headline.get() {
         Some(((subject, rest), level)) => {
@@ -148,11 +151,21 @@ fn answer(data: ListData<QueueList>, overview: Memo<Overview>, ranking: QueueRan
         let (path, rest) = first.get()?;
         Some(view! { <span class="mono">{path_text(path.as_str())}</span> {rest} })
     };
+    let time_note = Memo::new(move |_| {
+        let is_recorded = profile.with_chart(|chart| {
+            let (start, end) = chart.selected.unwrap_or((0, chart.recorded_ms.len()));
+            Some(chart.recorded_ms.get(start..end)?.iter().any(|it| *it > 0))
+        });
+        is_other_time().then_some(match is_recorded {
+            Some(true) => " The states, items and rates below are the current ones.",
+            _ => "Nothing is recorded for this time.",
+        })
+    });
 
     view! {
         <div class="locks-answer">
             <h1 class="headline" data-testid="queues-headline">{dynamic(headline)}</h1>
-            <p class="soft" data-testid="queues-sentence">{dynamic(sentence)}</p>
+            <p class="soft" data-testid="queues-sentence">{dynamic(sentence)} {time_note}</p>
         </div>
     }
     .into_any()

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use leptos::prelude::*;
 use zooscope_protocol::ZnodePath;
+use zooscope_protocol::text::escape::escape_markdown;
 
 use crate::components::{dynamic, footnote, linked_names};
 use crate::panels::lanes::LOCK_SPANS;
@@ -166,6 +167,27 @@ impl SlowStory {
 
     pub(crate) fn is_ongoing_change(&self) -> bool {
         self.is_ongoing_change
+    }
+
+    /// Returns the story as Markdown for a ticket. `range` is the time that it explains.
+    pub(crate) fn report(
+        &self,
+        path: &str,
+        range: TimeRange,
+        facts: &[String],
+        url: &str,
+    ) -> String {
+        let TimeRange { from, to } = range;
+        let paragraphs = [
+            &format!("{path}: {}", self.headline),
+            &self.sentences,
+            &facts.join(" · "),
+            &self.advice,
+            &format!("Recorded from {from:#} to {to:#}."),
+        ];
+        let paragraphs = paragraphs.into_iter().filter(|text| !text.is_empty());
+        let text = Vec::from_iter(paragraphs.map(|text| escape_markdown(text))).join("\n\n");
+        format!("# {text}\n\n<{url}>\n")
     }
 
     /// Returns the page of the other lock that the explanation names, and the label for a link to

@@ -11,7 +11,7 @@ use zooscope_protocol::history::contention::UNKNOWN_HOLDERS;
 use zooscope_protocol::history::problem::{
     ProblemClient, ProblemDetail, ProblemItem, ProblemRow, ProblemState, ProblemStep,
 };
-use zooscope_protocol::text::escape::escape_invisible;
+use zooscope_protocol::text::escape::{escape_invisible, escape_markdown as escape};
 use zooscope_protocol::{FindingScope, Timestamp, ZnodePath};
 
 use super::HttpError;
@@ -341,22 +341,6 @@ fn code_block(text: &str) -> String {
     let longest = text.split(|c| c != '`').map(str::len).max().unwrap_or(0);
     let fence = "`".repeat(longest.max(2) + 1);
     format!("{fence}\n{}\n{fence}", escape_invisible(text))
-}
-
-/// Escapes Markdown, so that client names, reasons and paths are not rendered as markup.
-fn escape(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for c in escape_invisible(text).chars() {
-        match c {
-            '\n' | '\r' => escaped.push(' '),
-            '\\' | '`' | '*' | '_' | '[' | ']' | '<' | '>' | '#' | '|' | '~' | '&' => {
-                escaped.extend(['\\', c]);
-            }
-            c => escaped.push(c),
-        }
-    }
-
-    escaped
 }
 
 #[cfg(test)]

@@ -13,8 +13,8 @@ use crate::router::{Page, Router};
 use crate::text;
 
 const MAX_OVERVIEW_ROWS: usize = 3;
-/// The length of the ranking. It exceeds the number of rows, so that it also finds the queues that
-/// have only just fallen behind.
+/// The length of the ranking. It exceeds the number of rows, because it also counts the queues that
+/// are behind.
 pub(super) const MAX_RANKED: u32 = 20;
 
 pub(super) fn follow_ranking(overview: Memo<Overview>, handle: ListHandle) -> QueueRanking {

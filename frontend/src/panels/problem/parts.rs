@@ -335,6 +335,8 @@ pub(super) fn report_button(problem: ProblemMemo) -> AnyView {
     guarded_button("problem-copy-report", "Copy report", || None, copy)
 }
 
+pub(crate) const REPORT_COPIED: &str = "Copied the report as Markdown.";
+
 pub(crate) fn copy_report(router: Router, toasts: Toasts, key: String) {
     let cluster = untrack(|| router.cluster());
     let request = ProblemRequest {
@@ -344,7 +346,7 @@ pub(crate) fn copy_report(router: Router, toasts: Toasts, key: String) {
 
     toasts.run(async move {
         let markdown = api::problem_markdown(&cluster, &request).await?;
-        copy_text(toasts, &markdown, "Copied the report as Markdown.").await;
+        copy_text(toasts, &markdown, REPORT_COPIED).await;
         Ok(())
     });
 }

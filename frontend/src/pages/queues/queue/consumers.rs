@@ -123,14 +123,12 @@ fn consumer_row(
         Vec::from_iter(percents.map(|it| ("hold-bars", value_bars(&it, top.get()))))
     };
 
-    // The time of an attempt includes the one that still runs, as in the explanation.
+    // The time of an attempt includes the one that still runs, as in the explanation. Of a consumer
+    // that has left, only the end of its last attempt is counted, which says nothing about its
+    // pace.
     let per_attempt = |own: &ConsumerWork| {
-        or_unknown(
-            own.attempts
-                .busy_ms
-                .checked_div(own.attempts.count)
-                .map(format_latency),
-        )
+        let millis = own.attempts.busy_ms.checked_div(own.attempts.count);
+        or_unknown(millis.filter(|_| !own.has_left).map(format_latency))
     };
     let per_minute = move || {
         let counted_ms = with_work(profile, |work| Some(work.counted_ms)).filter(|it| *it > 0);

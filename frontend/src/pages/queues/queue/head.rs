@@ -2,6 +2,7 @@
 //! its problem.
 
 use leptos::prelude::*;
+use leptos::task::spawn_local;
 use zooscope_protocol::finding::summary::Phrase;
 use zooscope_protocol::history::problem::ProblemRow;
 use zooscope_protocol::text::duration::{Bound, Elapsed, format_usual_claim};
@@ -10,20 +11,21 @@ use zooscope_protocol::{FindingCode, QueueState, Timestamp};
 
 use super::backlog::Slowness;
 use crate::components::{
-    Icon, LinkSubject, application_chip, configured_links, duration, dynamic, elapsed, icon,
-    level_class, level_mark, mute_pill, named_client_link, path_links, prose, recipe_facts,
-    settings_button, short_time, text_of, when,
+    Icon, LinkSubject, application_chip, configured_links, copy_text, duration, dynamic, elapsed,
+    guarded_button, icon, level_class, level_mark, mute_pill, named_client_link, path_links, prose,
+    recipe_facts, settings_button, short_time, text_of, when,
 };
 use crate::format::{Level, NamedClient};
 use crate::panels::cells::places_beside_name;
 use crate::panels::explanation::{SlowStory, slow_answer};
 use crate::panels::lanes::session_fact;
-use crate::panels::problem::parts::{ProblemMemo, queue_fix};
+use crate::panels::problem::parts::{ProblemMemo, REPORT_COPIED, queue_fix};
 use crate::panels::problem::subject::details_page;
 use crate::panels::queue_timeline::QueuePicture;
-use crate::router::{Page, Router};
-use crate::state::ClusterState;
+use crate::router::{Page, Route, Router, SELECTED};
+use crate::state::{ClusterState, Toasts};
 use crate::text;
+use crate::timeline::Selection;
 
 pub(super) fn breadcrumb(
     picture: QueuePicture,
@@ -56,12 +58,19 @@ pub(super) fn breadcrumb(
     let state_pill = move || {
         let (label, level) =
             text::queue_badge(state.get()?, picture.level.get(), slowness.is_behind());
+        // The explanation of another time does not tell whether the queue is behind now.
+        if level.is_none() && !slowness.profile.is_current() && slowness.story.read().is_some() {
+            return None;
+        }
         Some(view! {
             <a class=format!("pill {}", level.map_or("", level_class)) href=problem_href>
                 {level.map(level_mark)} <span data-testid="queue-state">{label}</span>
             </a>
         })
     };
+
+    // A problem has its own report, which includes the explanation.
+    let has_only_story = move || slowness.story.read().is_some() && own_problem.read().is_none();
 
     let list_href = move || router.route().map(|route| route.list().href());
     let tree_href = router.live_href(Page::Tree(Some(path.clone())));
@@ -75,11 +84,38 @@ pub(super) fn breadcrumb(
             {dynamic(state_pill)}
             {mute_pill(problem)}
             <span class="spacer"></span>
+            {when(has_only_story, move || report_button(picture, slowness))}
             {settings_button(&path)}
             <a class="button small" href=tree_href>{icon(Icon::TREE)} "Open in Tree"</a>
         </header>
     }
     .into_any()
+}
+
+/// Renders the button that copies the explanation, with a link to the time that it is about.
+fn report_button(picture: QueuePicture, slowness: Slowness) -> AnyView {
+    let (router, toasts) = (expect_context::<Router>(), expect_context::<Toasts>());
+    let report = move || {
+        let path = picture.sampled.path.with_value(ToString::to_string);
+        let range = slowness.profile.times()?.range;
+        let selection = Selection {
+            range,
+            axis: slowness.profile.axis()?,
+        };
+        let route = Route::new(&router.cluster(), Page::Queue(path.clone()));
+        let url =
+            window().location().origin().ok()? + &route.with(SELECTED, &selection.to_url()).href();
+
+        let facts = present_facts(picture, slowness);
+        Some(slowness.story.get()?.report(&path, range, &facts, &url))
+    };
+
+    let copy = move || {
+        if let Some(report) = untrack(report) {
+            spawn_local(async move { copy_text(toasts, &report, REPORT_COPIED).await });
+        }
+    };
+    guarded_button("copy-report", "Copy report", || None, copy)
 }
 
 pub(super) fn headline(
@@ -164,16 +200,18 @@ pub(super) fn headline(
     .into_any()
 }
 
-/// Renders what a slow queue has to work off, what it needs for that, and the limit that it
-/// exceeds.
-fn backlog_facts(picture: QueuePicture, slowness: Slowness) -> AnyView {
-    let profile = slowness.profile;
-    let facts = Memo::new(move |_| {
-        let queue = picture.sampled.queue.read();
-        let is_wanted = slowness.is_behind()
-            || profile.is_current() && profile.change().is_some_and(|(_, until)| until.is_none());
-        let facts = profile.with_queue(|ranked| Some(text::backlog_facts(ranked, queue.as_ref()?)));
+/// Returns what a slow queue has to work off, and what it needs for that. Reactive.
+fn present_facts(picture: QueuePicture, slowness: Slowness) -> Vec<String> {
+    let (profile, queue) = (slowness.profile, picture.sampled.queue.read());
+    let is_wanted = slowness.is_behind()
+        || profile.is_current() && profile.change().is_some_and(|(_, until)| until.is_none());
+    let facts = profile.with_queue(|ranked| Some(text::backlog_facts(ranked, queue.as_ref()?)));
+    facts.filter(|_| is_wanted).unwrap_or_default()
+}
 
+/// Renders [`present_facts`], and the limit that the queue exceeds.
+fn backlog_facts(picture: QueuePicture, slowness: Slowness) -> AnyView {
+    let facts = Memo::new(move |_| {
         let problem = picture.problem.read();
         let over_limit = problem.as_ref().filter(|problem| {
             matches!(
@@ -183,7 +221,7 @@ fn backlog_facts(picture: QueuePicture, slowness: Slowness) -> AnyView {
         });
         let over_limit =
             over_limit.map(|it| it.summary.text(Timestamp(picture.recording.clock.now())));
-        let facts = facts.filter(|_| is_wanted).into_iter().flatten();
+        let facts = present_facts(picture, slowness).into_iter();
         Vec::from_iter(facts.chain(over_limit.as_deref().map(text::plain)))
     });
 

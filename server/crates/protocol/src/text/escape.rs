@@ -51,6 +51,22 @@ pub fn escape_invisible(text: &str) -> String {
     escaped
 }
 
+/// Escapes Markdown, so that client names, reasons and paths are not rendered as markup.
+pub fn escape_markdown(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for c in escape_invisible(text).chars() {
+        match c {
+            '\n' | '\r' => escaped.push(' '),
+            '\\' | '`' | '*' | '_' | '[' | ']' | '<' | '>' | '#' | '|' | '~' | '&' => {
+                escaped.extend(['\\', c]);
+            }
+            c => escaped.push(c),
+        }
+    }
+
+    escaped
+}
+
 /// Quotes the text as one word of a command that operators paste into a POSIX shell or into fish.
 pub fn quote_for_shell(text: &str) -> Cow<'_, str> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-:".contains(c);
