@@ -366,6 +366,22 @@ pub fn plain(sentence: &str) -> String {
     split_code(sentence).concat()
 }
 
+/// Puts a no-break space into each duration, such as `8 s` or `1m 04s`, so that it stays on one
+/// line.
+pub fn with_whole_durations(sentence: &str) -> String {
+    let is_number = |word: &str| word.starts_with(|c: char| c.is_ascii_digit());
+    let mut text = String::new();
+    let mut previous = "";
+    for (index, word) in sentence.split(' ').enumerate() {
+        let unit = word.trim_matches(|c: char| !c.is_alphabetic());
+        let is_joined = is_number(previous) && matches!(unit, "ms" | "s" | "m" | "min" | "h");
+        text.extend((index > 0).then_some(if is_joined { '\u{a0}' } else { ' ' }));
+        text.push_str(word);
+        previous = word;
+    }
+    text
+}
+
 /// Splits a sentence into parts that alternate between text and code, beginning with text. A
 /// backtick inside a word or without a partner is part of a name, and is kept.
 pub fn split_code(sentence: &str) -> Vec<&str> {
@@ -588,5 +604,13 @@ mod tests {
         assert_eq!(many(0, "child", "children"), "0 children");
         assert_eq!(clients_wait(1), "1 client is waiting");
         assert_eq!(clients_wait(3), "3 clients are waiting");
+    }
+
+    #[test]
+    fn only_durations_stay_on_one_line() {
+        assert_eq!(
+            with_whole_durations("3 of 5 take 1m 04s, and 2 take 8.5 s."),
+            "3 of 5 take 1m\u{a0}04s, and 2 take 8.5\u{a0}s."
+        );
     }
 }

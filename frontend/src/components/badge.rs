@@ -190,14 +190,7 @@ pub(crate) fn frame_class(cluster: ClusterState) -> String {
 pub(crate) fn limit_note(subject: &'static str, limit: Memo<Option<TimeLimit>>) -> AnyView {
     let note = move || {
         let sentences = limit.get()?.explanation(subject);
-
-        // A space after a word that begins with a digit becomes a no-break space, so that a
-        // duration such as `1m 00s` stays on one line.
-        let join_number = |word: &str| match word.starts_with(|c: char| c.is_ascii_digit()) {
-            true => word.replace(' ', "\u{a0}"),
-            false => word.to_owned(),
-        };
-        let text: String = sentences.split_inclusive(' ').map(join_number).collect();
+        let text = text::with_whole_durations(&sentences);
         Some(view! { <p class="quiet footnote" data-testid="time-limit">{text}</p> })
     };
     dynamic(note).into_any()

@@ -149,7 +149,9 @@ fn answer(data: ListData<QueueList>, overview: Memo<Overview>, ranking: QueueRan
     });
     let sentence = move || {
         let (path, rest) = first.get()?;
-        Some(view! { <span class="mono">{path_text(path.as_str())}</span> {rest} })
+        Some(
+            view! { <span class="mono">{path_text(path.as_str())}</span> {text::with_whole_durations(&rest)} },
+        )
     };
     let time_note = Memo::new(move |_| {
         let is_recorded = profile.with_chart(|chart| {

@@ -210,10 +210,13 @@ pub(crate) fn slow_answer(story: Memo<Option<SlowStory>>) -> AnyView {
             view! { <a class="link" href=router.live_href(page) data-testid="other-lock">{label}</a> },
         )
     };
-    let linked = move |text: fn(&SlowStory) -> &String| {
+    let linked = move |part: fn(&SlowStory) -> &String| {
         dynamic(move || {
             let story = story.get()?;
-            Some(linked_names(text(&story), &story.blamed_clients))
+            Some(linked_names(
+                &text::with_whole_durations(part(&story)),
+                &story.blamed_clients,
+            ))
         })
     };
 
