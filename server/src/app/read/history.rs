@@ -35,7 +35,7 @@ use zooscope_protocol::history::{
 use zooscope_protocol::stream::view::{
     IsLockQuery, ItemStart, MemberQuery, ProblemFilter, QueueQuery,
 };
-use zooscope_protocol::{Queue, Refusal, Timestamp, ZnodePath};
+use zooscope_protocol::{Queue, QueueState, Refusal, Timestamp, ZnodePath};
 
 use super::{Read, Source, check_limit, in_background, internal_error};
 use crate::access::visibility::{Visibility, VisibleRevision, VisibleRevisions};
@@ -428,7 +428,15 @@ impl Read for BacklogProfileRequest {
                 past: &Past::new(unredacted.as_ref().unwrap_or(&sums), &read_all),
                 waiting: &waiting.unwrap_or_default(),
             };
-            Ok(backlog::profile(sources, &self, &listing, kind_of))
+            let mut profile = backlog::profile(sources, &self, &listing, kind_of);
+
+            // Items pile up between two batches. That is usual, unless something has changed.
+            for queue in profile.queues.iter_mut().filter(|queue| queue.is_behind) {
+                let has_change = (queue.explanation.as_ref()).is_some_and(|it| it.change.is_some());
+                let state = || present_queue(&revision, &queue.path)?.state;
+                queue.is_behind = has_change || state() != Some(QueueState::DrainingInBatches);
+            }
+            Ok(profile)
         });
         answer.await
     }
