@@ -47,7 +47,7 @@ async fn produce(client: Client, queue: &str) {
     }
 }
 
-/// Takes and finishes items, with the znodes of kazoo's `LockingQueue`.
+/// Runs one consumer. It claims and deletes items as kazoo's `LockingQueue` does.
 async fn consume(client: Client, queue: &str, name: String, work: Duration) {
     let [entries, claims] = ["entries", "taken"].map(|part| format!("{queue}/{part}"));
     loop {

@@ -161,7 +161,7 @@ fn ranked_queue(
 ) -> RankedQueue {
     let sums = total(counted, path);
     let period = (counted.grid.from, counted.grid.end());
-    // The waiting is unknown to a reader from whom the claims are hidden.
+    // A reader who may not see the claims gets no waiting time, and so no explanation.
     let QueueAssessment { explanation, needs } = match waiting_ms(&sums) {
         Some(_) => assess_queue(sources.past, path, period),
         None => QueueAssessment::default(),
