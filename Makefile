@@ -209,7 +209,7 @@ endif
 dist: compile binary pack sbom $(if $(findstring linux,$(TARGET)),image) checksums
 
 # The package of the tests is left out, so that the libraries get only the features that the product needs.
-RELEASE = $(COMPILE) --locked --release --target $(TARGET) --package zooscope --package zooscope-main
+RELEASE = $(COMPILE) --locked --release --target $(TARGET) --package zooscope-server --package zooscope
 
 # The frontend and the server each end with one large crate on one core, so they are built at the same time, as for the demo.
 compile:

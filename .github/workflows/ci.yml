@@ -78,7 +78,7 @@ jobs:
         with: { persist-credentials: false }
       - uses: ./.github/actions/setup
         with: { cache: desktop }
-      - run: cargo clippy --locked --package zooscope-main --package zooscope --package zooscope-host -- --deny warnings
+      - run: cargo clippy --locked --package zooscope --package zooscope-server --package zooscope-host -- --deny warnings
       - run: cargo test --locked --package zooscope-host
       - run: cargo build --locked --bin zooscope
       - run: .ci/install platform-peers

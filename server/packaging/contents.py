@@ -68,7 +68,7 @@ def editor_packages():
 
 
 def components(target):
-    yield from crates("zooscope-main", target)
+    yield from crates("zooscope", target)
     yield from crates("zooscope-frontend", "wasm32-unknown-unknown")
     yield from editor_packages()
 
