@@ -1,6 +1,6 @@
 # Each target first installs what is missing on this machine (.ci/install).
 # Except for a release, Cargo commands select targets instead of packages, so that features stay the same and no dependency is built twice.
-# A release build of the server contains the frontend. A debug build reads it from disk.
+# A debug build of the server reads the frontend from disk. A release build contains it, and builds it unless it is given one.
 
 export CARGO_TARGET_DIR := $(CURDIR)/target
 export CARGO_TERM_PROGRESS_WHEN ?= never
@@ -10,11 +10,13 @@ endif
 
 PEERS := $(CARGO_TARGET_DIR)/peers/python
 ZOOKEEPER := $(CARGO_TARGET_DIR)/peers/zookeeper/3.9.6
+WITH_FRONTEND := ZOOSCOPE_FRONTEND=$(CARGO_TARGET_DIR)/frontend
 
-.PHONY: help demo demo-frontend demo-server check check-dependencies check-advisories check-workflow check-python frontend soak bench pictures snapshots
-.PHONY: test test-heavy test-actions test-problems test-browser test-ecosystem test-servers test-applications test-applications-short test-campaigns test-packages test-dist test-all
+.PHONY: help install demo demo-frontend demo-server check check-dependencies check-advisories check-workflow check-python frontend soak bench pictures snapshots
+.PHONY: test test-heavy test-actions test-problems test-browser test-ecosystem test-servers test-applications test-applications-short test-campaigns test-packages test-dist test-install test-all
 .PHONY: test-platforms test-arm64 test-windows test-binary build-arm64 build-windows check-macos
 .PHONY: dist compile compile-frontend compile-server binary pack sbom image image-files chart checksums release-notes push-image test-archive test-packed test-compose
+.PHONY: test-from-source test-from-packages
 
 # Prerequisites run in their order, also with `make -j`.
 ifndef AT_ONCE
@@ -62,6 +64,12 @@ test:
 	.ci/install test
 	cargo build --locked $(CONFIG) --workspace --bin zooscope --tests
 	$(TEST) $(if $(HEAVY),,-- --skip heavy::)
+
+## install: build the console, and put it into ~/.cargo/bin or PREFIX/bin
+install:
+	.ci/install install
+	@echo "The first build takes about 30 minutes on 2 cores. This machine has $(CORES)."
+	MAKEFLAGS= cargo install --locked --force --path server/crates/main $(if $(PREFIX),--no-track --root "$(PREFIX:~/%=$(HOME)/%)")
 
 ## test-heavy: run the unit tests that need optimised code
 test-heavy:
@@ -224,9 +232,8 @@ compile-server:
 
 # Embeds target/frontend as it is, so that one frontend serves all targets.
 binary:
-	@test -f $(CARGO_TARGET_DIR)/frontend/index.html || { echo 'the frontend is missing: run `make frontend`' >&2; exit 1; }
 	.ci/install pack $(TOOLCHAIN)
-	$(RELEASE) --bin zooscope
+	$(WITH_FRONTEND) $(RELEASE) --bin zooscope
 
 # The archive, and for Linux the Debian package. Compiles nothing: BINARY may name any build for TARGET.
 pack:
@@ -279,6 +286,28 @@ test-packed:
 ## test-dist: build the packages, and test them
 test-dist: dist test-archive test-packed
 
+## test-install: install the console in each way, and release a lock with it in Chromium
+# It makes three release builds, so it is not part of `make test-all`.
+test-install: test-from-source dist test-from-packages
+
+INSTALLED := $(CARGO_TARGET_DIR)/installed
+# The test runner would also succeed if no test had this name.
+release-a-lock = ZOOSCOPE_BIN=$(1) $(TEST) --test browser -- --exact release::released_lock_passes_to_next_waiter \
+	| awk '{ print } /^test result: ok. 1 passed/ { passed = 1 } END { exit !passed }'
+
+test-from-source:
+	.ci/install install browser
+	tests/packages/install.sh $(INSTALLED)
+	$(call release-a-lock,$(INSTALLED)/git/bin/zooscope)
+	$(call release-a-lock,$(INSTALLED)/make/bin/zooscope)
+
+test-from-packages:
+	.ci/install browser
+	binary=$$($(UNPACK)) && $(call release-a-lock,"$$binary")
+	rm -rf $(INSTALLED)/deb && mkdir -p $(INSTALLED)
+	dpkg-deb --extract $(DIST)/zooscope-linux-$$(dpkg --print-architecture).deb $(INSTALLED)/deb
+	$(call release-a-lock,$(INSTALLED)/deb/usr/bin/zooscope)
+
 ## test-compose: test the playground; needs Docker
 # Builds the images from source, and starts the playground. Needs Docker, and access to a registry for the base images.
 test-compose:
@@ -302,9 +331,9 @@ soak:
 debug-for-soak:
 	cargo build --locked $(CONFIG) --bin zooscope
 
-# SOAK_BINARY names a finished release binary, which saves this build. No part needs the frontend.
+# SOAK_BINARY names a finished release binary, which saves this build. No part needs the pages, so the quickest frontend will do.
 release-for-soak:
-	$(if $(SOAK_BINARY),test -x "$(SOAK_BINARY)",cargo build --locked --release --bin zooscope)
+	$(if $(SOAK_BINARY),test -x "$(SOAK_BINARY)",.ci/install frontend && cargo bundle --quick && $(WITH_FRONTEND) cargo build --locked --release --bin zooscope)
 
 ALONE := --nocapture --test-threads=1
 
@@ -407,7 +436,7 @@ soak-load: release-for-soak
 bench:
 	.ci/install browser bench
 	cargo bundle --release
-	cargo build --locked --release --bin zooscope
+	$(WITH_FRONTEND) cargo build --locked --release --bin zooscope
 	ZOOSCOPE_BIN=$(CARGO_TARGET_DIR)/release/zooscope cargo bench --locked --bench scale -- $(BENCH)
 
 ## pictures: renew the pictures of the README and the tour

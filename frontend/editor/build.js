@@ -1,9 +1,24 @@
-// `node build.js FOLDER` prints the editor as one script. FOLDER has the `node_modules` from `.ci/install`. Run by `cargo bundle`.
+// `node build.js FOLDER` prints the editor as one script. It first installs its packages into FOLDER, if they are missing or outdated.
+const { execSync } = require("child_process");
 const fs = require("fs");
 const path = require("path");
 
 const installed = path.resolve(process.argv[2]);
 const sources = path.join(__dirname, "src");
+
+// A complete installation ends with a copy of its lock file.
+const lock = fs.readFileSync(path.join(__dirname, "package-lock.json"));
+const stamp = path.join(installed, "installed.json");
+if (!fs.existsSync(stamp) || !lock.equals(fs.readFileSync(stamp))) {
+  fs.rmSync(installed, { recursive: true, force: true });
+  fs.mkdirSync(installed, { recursive: true });
+  for (const name of ["package.json", "package-lock.json"]) fs.copyFileSync(path.join(__dirname, name), path.join(installed, name));
+
+  const npm = "npm ci --ignore-scripts --include=dev --include=optional --no-audit --no-fund --loglevel=error";
+  execSync(npm, { cwd: installed, stdio: ["ignore", process.stderr, process.stderr] });
+  fs.writeFileSync(stamp, lock);
+}
+
 const esbuild = require(path.join(installed, "node_modules", "esbuild"));
 
 const installedPackages = {

@@ -1,6 +1,7 @@
 //! Settings of the build. `make check-dependencies` checks the licences and sources of
 //! dependencies.
 
+use std::path::Path;
 use std::process::Command;
 
 use harness::requirements::package_file;
@@ -107,4 +108,51 @@ fn bare_make_lists_targets_that_exist() {
     for target in targets {
         make(&["--dry-run", target]);
     }
+}
+
+#[test]
+fn release_build_fails_without_its_frontend() {
+    let folder = tempfile::tempdir().unwrap();
+    let package = package_file("../server/crates/main");
+    let script = folder.path().join("script");
+    let compiled = Command::new("rustc")
+        .args(["--edition", "2024", "-o"])
+        .args([&script, &package.join("build/main.rs")])
+        .status();
+    assert!(compiled.unwrap().success());
+
+    // The empty folder stands for a machine without tools, and for a frontend that is not built.
+    let errors = |given: Option<&Path>| {
+        let output = Command::new(&script)
+            .env_clear()
+            .envs([("PROFILE", "release"), ("RUSTC", "rustc")])
+            .envs([("PATH", folder.path()), ("OUT_DIR", folder.path())])
+            .env("CARGO_MANIFEST_DIR", package.canonicalize().unwrap())
+            .envs(given.map(|frontend| ("ZOOSCOPE_FRONTEND", frontend)))
+            .output()
+            .unwrap();
+        let text = String::from_utf8(output.stdout).unwrap();
+        let errors = text
+            .lines()
+            .filter_map(|it| it.strip_prefix("cargo::error="));
+        let errors: Vec<String> = errors.map(str::to_owned).collect();
+        assert_eq!(output.status.success(), errors.is_empty());
+        errors
+    };
+
+    assert_eq!(
+        errors(None),
+        [
+            "Rust's target for WebAssembly is missing: rustup target add wasm32-unknown-unknown",
+            "Node.js is missing: sudo apt-get install nodejs npm",
+            "npm is missing: sudo apt-get install nodejs npm",
+        ]
+    );
+    assert!(errors(Some(folder.path()))[0].contains("has no frontend; run `make frontend`"));
+
+    // A finished frontend needs no tools.
+    std::fs::write(folder.path().join("index.html"), "").unwrap();
+    assert!(errors(Some(folder.path())).is_empty());
+    let code = std::fs::read_to_string(folder.path().join("frontend.rs")).unwrap();
+    assert!(code.contains(folder.path().to_str().unwrap()), "{code}");
 }

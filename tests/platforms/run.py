@@ -197,7 +197,7 @@ class Scenario:
             expect_in(hashlib.sha256(response.read()).hexdigest()[:16], asset)
 
     def reports_the_missing_frontend(self):
-        expect_in("does not contain the frontend", self.page())
+        expect_in("has no frontend yet", self.page())
 
     def streams_a_new_waiter(self):
         with contextlib.closing(Stream(self.console, CLUSTER)) as stream:

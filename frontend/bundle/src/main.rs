@@ -37,7 +37,7 @@ fn main() -> Result<()> {
     // The stamp file holds the hash of the inputs from which the current frontend was built.
     let stamp = workspace.target.join("frontend.inputs");
 
-    let editor = editor::build(&workspace.root)?;
+    let editor = editor::build(&workspace)?;
     let program = wasm::compile(&workspace, mode)?;
     let inputs = files::hash_inputs(&program, &editor, &sources, mode)?;
     if frontend.join("index.html").is_file()

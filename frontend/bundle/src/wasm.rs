@@ -74,6 +74,7 @@ pub(crate) fn compile(workspace: &Workspace, mode: Mode) -> Result<PathBuf> {
         .env("CARGO_ENCODED_RUSTFLAGS", rustflags(&workspace.root))
         .args([
             "rustc",
+            "--locked",
             "--package",
             PACKAGE,
             "--bin",

@@ -16,8 +16,8 @@ use crate::app::App;
 use crate::build_info::frontend_file;
 
 const PAGE: &str = "index.html";
-const NO_FRONTEND: &str = "<!doctype html><title>Zooscope</title><p>This build does not contain the frontend. Run <code>make frontend</code>, then build \
-     the server again. The API works: <a href=\"/api/v1/clusters\">/api/v1/clusters</a>.";
+const NO_FRONTEND: &str = "<!doctype html><title>Zooscope</title><p>This debug build has no frontend yet. Run <code>cargo bundle</code>, then reload \
+     this page. The API works: <a href=\"/api/v1/clusters\">/api/v1/clusters</a>.";
 
 /// Serves a file of the frontend, or `index.html` for the paths of the frontend's router.
 pub(super) async fn asset(State(app): State<App>, uri: Uri, headers: HeaderMap) -> Response {

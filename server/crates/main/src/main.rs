@@ -3,7 +3,6 @@
 
 use std::process::ExitCode;
 
-use rust_embed::RustEmbed;
 use zooscope::build_info::BuildInfo;
 
 /// mimalloc returns memory to the operating system when a tree shrinks. The allocator of the C
@@ -11,11 +10,8 @@ use zooscope::build_info::BuildInfo;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// The files of the frontend, which `cargo bundle` builds.
-#[derive(RustEmbed)]
-#[folder = "../../../target/frontend"]
-#[allow_missing = true]
-struct Frontend;
+// The build script declares `Frontend`, because only it knows the folder.
+include!(concat!(env!("OUT_DIR"), "/frontend.rs"));
 
 fn main() -> ExitCode {
     zooscope::program::main(BuildInfo {
