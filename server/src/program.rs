@@ -3,7 +3,7 @@
 //! Exit codes: 0 success, 1 a failure at run time, 2 wrong usage or configuration, 3 for
 //! `problems --fail-on` and `diff`, and 4 if a command has left znodes out.
 
-use std::io::IsTerminal as _;
+use std::io::{BufRead as _, IsTerminal as _};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -21,8 +21,9 @@ use zooscope_cluster::zookeeper::close_all_sessions;
 use zooscope_demo::ensemble::PrivateEnsemble;
 use zooscope_demo::workload::{self, Workload};
 use zooscope_demo::{ClientLog, Observer, Pace, zookeeper};
-use zooscope_host::secret::Secret;
+use zooscope_host::secret::{PADDING_WARNING, Secret};
 use zooscope_host::temporary::TemporaryFolder;
+use zooscope_host::text::TextReader;
 use zooscope_host::{private, process, signals, socket_owner, storage};
 use zooscope_protocol::api::cluster_settings::ClusterOrigin;
 use zooscope_protocol::{AuthMode, ZnodePath};
@@ -496,11 +497,16 @@ fn hash_password() -> Result<Phc, String> {
         })
     } else {
         let mut line = String::new();
-        std::io::stdin()
+        TextReader::new(std::io::stdin().lock())
             .read_line(&mut line)
             .map(|_| line.trim_end_matches(['\n', '\r']).to_owned())
     };
-    Phc::hash(&password.map_err(|error| error.to_string())?)
+
+    let password = Secret::new(password.map_err(|error| error.to_string())?);
+    if password.is_padded() {
+        tracing::warn!("the password {PADDING_WARNING}");
+    }
+    Phc::hash(password.expose())
 }
 
 async fn test_alert(config: &Config) -> anyhow::Result<()> {

@@ -284,8 +284,8 @@ fn write_file(path: &Path, file: &SavedFile) -> Result<(), FileError> {
 }
 
 fn read_file(path: &Path) -> Result<SavedFile, Error> {
-    let bytes = match std::fs::read(path) {
-        Ok(bytes) => bytes,
+    let text = match zooscope_host::text::read(path) {
+        Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             return Ok(SavedFile::default());
         }
@@ -297,7 +297,7 @@ fn read_file(path: &Path) -> Result<SavedFile, Error> {
     };
 
     let mut file: serde_json::Map<_, _> =
-        toml::from_slice(&bytes).map_err(|error| invalid(error.into()))?;
+        toml::from_str(&text).map_err(|error| invalid(error.into()))?;
     if file.is_empty() {
         return Err(invalid("the file is empty".into()));
     }

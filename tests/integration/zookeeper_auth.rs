@@ -404,6 +404,14 @@ async fn unencrypted_password_works_after_explicit_choice() {
     console.wait_for_znode(ProtectedZooKeeper::ZNODE).await;
     console.wait_for_log("travels unencrypted", 1).await;
     assert_passwords_are_not_revealed(&console).await;
+
+    // ZooKeeper accepts any digest password, so only the console can point at a stray space.
+    std::fs::write(file, format!("{} \r\n", ProtectedZooKeeper::PASSWORD)).unwrap();
+    for command in [&command, &[&["check-config"], &command[2..]].concat()] {
+        let (_, output) = run_command(command).await;
+        assert!(output.contains("ends with a space"), "{output}");
+        assert!(!output.contains(ProtectedZooKeeper::PASSWORD), "{output}");
+    }
 }
 
 /// Returns the options of a server that requires SASL.

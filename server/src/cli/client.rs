@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tower::ServiceExt as _;
 use zooscope_cluster::Files;
-use zooscope_host::secret::Secret;
+use zooscope_host::secret::{PADDING_WARNING, Secret};
 use zooscope_host::shell_word;
 use zooscope_host::temporary::TemporaryFolder;
 use zooscope_protocol::api::command::{self, Command, Method, UploadExport};
@@ -300,6 +300,13 @@ impl Client {
         config
             .clusters
             .retain(|known| known.name == cluster || source_cluster == Some(&known.name));
+        if config
+            .clusters
+            .iter()
+            .any(config::Cluster::has_padded_password)
+        {
+            note!("The password for ZooKeeper {PADDING_WARNING}.");
+        }
         if let Some((path, cluster)) = focus.zip(config.clusters.first_mut()) {
             cluster.leave_out = cluster.leave_out.clone().with_focus(path);
         }

@@ -10,7 +10,7 @@ use zooscope_host::secret::read_private_file;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::access::auth::{AuthMode, Role};
 
-use super::sources::without_value;
+use super::sources::{line_of, without_value};
 use super::{Error, invalid, parse_duration, read_secret};
 use crate::access::password::Phc;
 use crate::access::settings::{Auth, Oidc, Proxy, Roles, Token, User};
@@ -180,11 +180,16 @@ impl AuthTable {
             user: Vec<UserTable>,
         }
 
-        let file: UsersFile = toml::from_str(&self.users_text()?).map_err(|error| {
+        let text = self.users_text()?;
+        let file: UsersFile = toml::from_str(&text).map_err(|error| {
             // The parser's full message would quote the line, which may contain a password hash.
             Error::value(
                 "auth.users_file",
-                format!("the file is invalid: {}", without_value(error.message())),
+                format!(
+                    "correct line {} of the file: {}",
+                    line_of(&error, &text),
+                    without_value(error.message())
+                ),
             )
         })?;
 

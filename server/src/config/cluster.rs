@@ -112,6 +112,16 @@ impl LoginFlags {
 }
 
 impl Cluster {
+    /// Returns whether the password for reading begins or ends with a space.
+    pub fn has_padded_password(&self) -> bool {
+        match &self.mirror_access.credentials {
+            Some(
+                Credentials::Digest { password, .. } | Credentials::DigestMd5 { password, .. },
+            ) => password.is_padded(),
+            Some(Credentials::Kerberos(_)) | None => false,
+        }
+    }
+
     /// Returns a server on another machine to which a password would be sent without TLS. Behind a
     /// proxy, `localhost` is another machine too.
     pub fn unencrypted_server(&self) -> Option<&Server> {

@@ -76,19 +76,14 @@ impl Sources {
     }
 
     fn read_file(path: &Path) -> Result<Self, Error> {
-        let text = std::fs::read_to_string(path).map_err(|source| Error::Unreadable {
+        let text = zooscope_host::text::read(path).map_err(|source| Error::Unreadable {
             path: path.to_owned(),
             source,
         })?;
 
         let mut table: Table = toml::from_str(&text).map_err(|error| {
             // The parser's full message would quote the line, which may contain a secret.
-            let offset = error.span().map_or(0, |span| span.start);
-            let line = 1 + text
-                .bytes()
-                .take(offset)
-                .filter(|byte| *byte == b'\n')
-                .count();
+            let line = line_of(&error, &text);
 
             Error::value(
                 "config",
@@ -308,6 +303,13 @@ fn resolve_paths(name: &str, value: &mut Value, folder: &Path) {
     }
 }
 
+/// Returns the number of the line in which the TOML parser has found an error.
+pub(super) fn line_of(error: &toml::de::Error, text: &str) -> usize {
+    let offset = error.span().map_or(0, |span| span.start);
+    let before = text.bytes().take(offset);
+    1 + before.filter(|byte| *byte == b'\n').count()
+}
+
 /// Removes the quoted value from an error message of serde, because the value may be a secret that
 /// was entered in the wrong place.
 pub(super) fn without_value(message: &str) -> String {
@@ -496,6 +498,23 @@ mod tests {
             sources.parse::<File>().unwrap(),
             toml::from_str(&text).unwrap()
         );
+    }
+
+    #[test]
+    fn file_is_decoded_or_refused_with_its_line() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let read = |bytes: &[u8]| {
+            std::fs::write(&file, bytes).unwrap();
+            Sources::read_file(file.path()).map_err(|error| zooscope_host::error_chain(&error))
+        };
+
+        let text = "\u{feff}# Notes\r\nbase_path = '/café'\r\n";
+        let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let table = read(&utf16).unwrap().table;
+        assert_eq!(table["base_path"].as_str(), Some("/café"));
+
+        let error = read(b"read_only = true\n# Caf\xe9\n").err().unwrap();
+        assert!(error.contains("`: line 2 is not UTF-8"), "{error}");
     }
 
     #[test]

@@ -12,7 +12,7 @@ use reqwest::{StatusCode, Url};
 use serde::Deserialize;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use zeroize::Zeroizing;
-use zooscope_host::error_chain;
+use zooscope_host::{error_chain, text};
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::tree::location::{Pod, is_dns_name};
 
@@ -216,7 +216,7 @@ impl ApiServer {
 
     async fn token(&self) -> std::io::Result<Zeroizing<String>> {
         let path = self.token_file.clone();
-        let token = tokio::task::spawn_blocking(move || std::fs::read_to_string(path));
+        let token = tokio::task::spawn_blocking(move || text::read(&path));
         Ok(Zeroizing::new(token.await??))
     }
 }

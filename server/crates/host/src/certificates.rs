@@ -1,5 +1,5 @@
 //! Reads certificates and private keys from PEM files and PKCS #12 stores. The format is recognised
-//! by the content, because Java may write PKCS #12 into a file called `.jks`. For a store in any
+//! by the content, because Java may write PKCS #12 into a file called `.jks`. For a file in any
 //! other format, the error contains the command that converts it.
 
 use std::fs::File;
@@ -10,12 +10,12 @@ use p12_keystore::error::Error as Pkcs12Error;
 use p12_keystore::{CertificateBag, KeyStore, KeyStoreEntry, Pkcs12Archive, Pkcs12ImportPolicy};
 use p256::pkcs8::{DecodePrivateKey as _, EncodePrivateKey as _};
 use tokio_rustls::rustls::RootCertStore;
-use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio_rustls::rustls::pki_types::pem::{self, PemObject as _};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use zeroize::Zeroizing;
 
-use crate::secret::{Secret, check_private, unreadable};
-use crate::{private, shell_word};
+use crate::secret::{PADDING_WARNING, Secret, check_private, unreadable};
+use crate::{private, shell_word, text};
 
 /// The size limit for a file. For comparison, Java's own truststore has about 200 KiB.
 const MAX_FILE_BYTES: u64 = 4 * 1024 * 1024;
@@ -52,6 +52,8 @@ enum Format {
     /// One of Java's own formats, with the name that `keytool` uses for it. No well-maintained
     /// crate reads these formats.
     Java(&'static str),
+    /// A single certificate or key in binary form.
+    Der,
     /// A PEM file. A file in an unknown format is treated as PEM too.
     Pem,
 }
@@ -79,6 +81,10 @@ impl Format {
                 let length_bytes = usize::from(length.saturating_sub(0x80));
                 match rest.get(length_bytes..) {
                     Some(fields) if fields.starts_with(VERSION_3) => Self::Pkcs12,
+                    // A key begins with an integer, and a certificate with a long sequence. A text
+                    // that begins with the digit 0 has neither.
+                    Some([0x02, ..]) => Self::Der,
+                    Some([0x30, ..]) if length_bytes > 0 => Self::Der,
                     _ => Self::Pem,
                 }
             }
@@ -107,11 +113,15 @@ impl Store {
         match Format::of(&bytes) {
             Format::Pkcs12 => {}
             Format::Java(format) => return Err(self.java_error(format)),
+            Format::Der => return Err(StoreError::File(self.der_error(Part::Certificates))),
             Format::Pem if self.password_file.is_some() => {
                 let why = format!("{} is no store, and needs no password", self.name());
                 return Err(StoreError::Password(why));
             }
-            Format::Pem => return parse_certificates(&self.path, &bytes).map_err(StoreError::File),
+            Format::Pem => {
+                let pem = decode_pem(&bytes);
+                return parse_certificates(&self.path, &pem).map_err(StoreError::File);
+            }
         }
 
         let archive = Pkcs12Archive::from_pkcs12(&bytes, self.password()?.expose())
@@ -142,7 +152,7 @@ impl Store {
         match Format::of(&bytes) {
             Format::Pkcs12 => {}
             Format::Java(format) => return Err(self.java_error(format)),
-            Format::Pem => {
+            Format::Der | Format::Pem => {
                 return Err(StoreError::File(format!(
                     "{} is not a PKCS #12 store; name PEM files in `certificate` and `key`",
                     self.name()
@@ -211,6 +221,18 @@ impl Store {
         ))
     }
 
+    fn der_error(&self, part: Part) -> String {
+        let (command, copy) = match part {
+            Part::Certificates => self.rewrite_command("x509 -inform DER", ".crt"),
+            Part::Key | Part::Both => self.rewrite_command("pkey -inform DER", ".key"),
+        };
+        format!(
+            "{} is in the binary format DER, but must be a PEM file; convert it with `{command}`, and use {}",
+            self.name(),
+            copy.name()
+        )
+    }
+
     fn pkcs12_error(&self, error: &Pkcs12Error, part: Part) -> StoreError {
         let name = self.name();
         let is_undecrypted = matches!(error, Pkcs12Error::Pkcs5Error(_) | Pkcs12Error::UnpadError);
@@ -222,7 +244,11 @@ impl Store {
             ));
         }
         if is_password_wrong {
-            return StoreError::Password(format!("the password of {name} is wrong"));
+            let mut why = format!("the password of {name} is wrong");
+            if self.password().is_ok_and(|password| password.is_padded()) {
+                why += &format!("; it {PADDING_WARNING}");
+            }
+            return StoreError::Password(why);
         }
         if is_undecrypted {
             return StoreError::Password(format!(
@@ -267,17 +293,20 @@ impl Store {
             Part::Key => ("-nocerts -nodes", ".key"),
             Part::Both => ("-nodes", ".pem"),
         };
-        let copy = self.with_suffix(suffix);
-        let mut command = format!(
-            "openssl pkcs12 -legacy {flags} -in {} -out {}",
-            word(&self.path),
-            word(&copy.path)
-        );
+        let (mut command, copy) = self.rewrite_command(&format!("pkcs12 -legacy {flags}"), suffix);
 
         if let Some(file) = self.password_file.as_deref().map(word) {
             command += &format!(" -passin file:{file}");
         }
         (command, copy)
+    }
+
+    /// Returns the `openssl` command with these arguments that reads this file and writes a copy,
+    /// and that copy.
+    fn rewrite_command(&self, arguments: &str, suffix: &str) -> (String, Self) {
+        let copy = self.with_suffix(suffix);
+        let (from, to) = (word(&self.path), word(&copy.path));
+        (format!("openssl {arguments} -in {from} -out {to}"), copy)
     }
 
     /// Returns a store whose file name has the suffix appended. Replacing the extension instead
@@ -294,7 +323,7 @@ impl Store {
 
 /// Returns whether the file is a key store of any format, or `false` if it is unreadable.
 pub fn is_store(path: &Path) -> bool {
-    read(path).is_ok_and(|bytes| Format::of(&bytes) != Format::Pem)
+    read(path).is_ok_and(|bytes| matches!(Format::of(&bytes), Format::Pkcs12 | Format::Java(_)))
 }
 
 /// Reads the certificates of a PEM file, in their order.
@@ -328,12 +357,28 @@ pub fn read_ssl_cert_file() -> Option<Vec<CertificateDer<'static>>> {
 /// Reads the first key of a PEM file.
 ///
 /// # Errors
-/// If the file is unreadable, accessible to others or has no key.
+/// If the file is unreadable, accessible to others or has no key that can be read without a
+/// password.
 pub fn read_private_key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
     check_private(path)?;
-    PrivateKeyDer::from_pem_slice(&read_pem(path, Part::Key)?)
+    let pem = read_pem(path, Part::Key)?;
+
+    PrivateKeyDer::from_pem_slice(pem.as_bytes())
         .map(with_public_key)
-        .map_err(|_| format!("`{}`: the file contains no private key", path.display()))
+        .map_err(|error| {
+            // OpenSSL's traditional format marks an encrypted key with a header, not in its label.
+            let markers = ["BEGIN ENCRYPTED PRIVATE KEY", "Proc-Type: 4,ENCRYPTED"];
+            if !markers.iter().any(|marker| pem.contains(marker)) {
+                return pem_error(path, &pem, "private key", &error);
+            }
+
+            let (command, copy) = Store::new(path).rewrite_command("pkey", ".key");
+            format!(
+                "`{}`: the private key is encrypted; decrypt it with `{command}`, and use {}",
+                path.display(),
+                copy.name()
+            )
+        })
 }
 
 /// Adds the public half to an EC key that lacks it. Java writes such keys, and `ring` refuses them.
@@ -350,12 +395,13 @@ fn with_public_key(key: PrivateKeyDer<'static>) -> PrivateKeyDer<'static> {
     }
 }
 
-fn read_pem(path: &Path, part: Part) -> Result<Zeroizing<Vec<u8>>, String> {
+fn read_pem(path: &Path, part: Part) -> Result<Zeroizing<String>, String> {
     let bytes = read(path)?;
     let store = Store::new(path);
 
     let (command, copy) = match Format::of(&bytes) {
-        Format::Pem => return Ok(bytes),
+        Format::Pem => return Ok(decode_pem(&bytes)),
+        Format::Der => return Err(store.der_error(part)),
         Format::Pkcs12 => store.openssl_command(part),
         Format::Java(format) => {
             let (first, pkcs12) = store.keytool_command(format);
@@ -370,13 +416,44 @@ fn read_pem(path: &Path, part: Part) -> Result<Zeroizing<Vec<u8>>, String> {
     ))
 }
 
-fn parse_certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
-    let shown = path.display();
-    match CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>() {
-        Ok(certificates) if !certificates.is_empty() => Ok(certificates),
-        Ok(_) => Err(format!("`{shown}`: the file contains no certificate")),
-        Err(error) => Err(format!("`{shown}`: {error}")),
-    }
+fn decode_pem(bytes: &[u8]) -> Zeroizing<String> {
+    // A chain that was joined from several files has the byte order mark of each. The parser would
+    // silently skip the certificates behind them.
+    let text = Zeroizing::new(text::decode_foreign(bytes));
+    Zeroizing::new(text.replace('\u{feff}', ""))
+}
+
+fn parse_certificates(path: &Path, pem: &str) -> Result<Vec<CertificateDer<'static>>, String> {
+    let error = match CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>()
+    {
+        Ok(certificates) if !certificates.is_empty() => return Ok(certificates),
+        Ok(_) => pem::Error::NoItemsFound,
+        Err(error) => error,
+    };
+    Err(pem_error(path, pem, "certificate", &error))
+}
+
+/// Says why a PEM file lacks the `wanted` item. The parser's own message can quote a key.
+fn pem_error(path: &Path, pem: &str, wanted: &str, error: &pem::Error) -> String {
+    let label = pem.lines().find_map(|line| {
+        let label = line.trim_end().strip_prefix("-----BEGIN ")?;
+        label.strip_suffix("-----").filter(|it| !it.contains('-'))
+    });
+
+    let why = match (error, label) {
+        (pem::Error::NoItemsFound, Some(label)) => {
+            format!("contains no {wanted}; its first section is `{label}`")
+        }
+        (pem::Error::NoItemsFound, None) => {
+            format!("contains no {wanted}, because no line begins with `-----BEGIN`")
+        }
+        (pem::Error::MissingSectionEnd { .. }, _) => "is cut off before a line `-----END`".into(),
+        (pem::Error::IllegalSectionStart { .. }, _) => {
+            "has a line `-----BEGIN` that does not end with five hyphens".into()
+        }
+        _ => "has a section that is not valid base64".into(),
+    };
+    format!("`{}`: the file {why}", path.display())
 }
 
 fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, String> {
@@ -403,6 +480,63 @@ fn word(path: &Path) -> String {
 mod tests {
     use super::*;
 
+    fn section(label: &str, body: &str) -> String {
+        format!("-----BEGIN {label}-----\r\n{body}\r\n-----END {label}-----\r\n")
+    }
+
+    fn write(folder: &tempfile::TempDir, content: &[u8]) -> PathBuf {
+        let path = folder.path().join("file");
+        crate::storage::write_atomic(&path, content).unwrap();
+        path
+    }
+
+    #[test]
+    fn chain_is_complete_however_it_was_saved() {
+        let folder = tempfile::tempdir().unwrap();
+        let [first, second] = ["AQ==", "Ag=="].map(|body| section("CERTIFICATE", body));
+        let joined = format!("\u{feff}{first}\u{feff}{second}");
+        let utf16 = joined.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let commented = [b"# Caf\xe9\n", first.as_bytes(), second.as_bytes()].concat();
+
+        for content in [joined.into_bytes(), utf16, commented] {
+            let path = write(&folder, &content);
+            let expected = [vec![1], vec![2]].map(CertificateDer::from);
+            assert_eq!(read_certificates(&path).unwrap(), expected);
+            assert_eq!(Store::new(path).read_trusted().unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn unusable_key_is_refused_with_its_cause() {
+        let folder = tempfile::tempdir().unwrap();
+        let traditional = "Proc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\nc2VjcmV0";
+        let key = section("PRIVATE KEY", "c2VjcmV0");
+
+        for (content, cause) in [
+            (section("ENCRYPTED PRIVATE KEY", "AQ=="), "is encrypted"),
+            (section("EC PRIVATE KEY", traditional), "is encrypted"),
+            (section("CERTIFICATE", "AQ=="), "section is `CERTIFICATE`"),
+            ("0.\x02\x01\0".into(), "`openssl pkey -inform DER -in "),
+            ("c2VjcmV0".into(), "no line begins with `-----BEGIN`"),
+            (key[..40].into(), "is cut off"),
+            (key.replace("V0", "V0?"), "not valid base64"),
+            (key.replacen("\r\n", " ", 1), "five hyphens"),
+        ] {
+            let error = read_private_key(&write(&folder, content.as_bytes())).unwrap_err();
+            assert!(error.contains(cause) && !error.contains("c2Vj"), "{error}");
+        }
+    }
+
+    #[test]
+    fn der_certificate_gets_the_command_that_converts_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = write(&folder, b"\x30\x82\x01\x5a\x30\x82");
+
+        let error = read_certificates(&path).unwrap_err();
+        assert!(error.contains("`openssl x509 -inform DER -in "), "{error}");
+        assert!(!is_store(&path));
+    }
+
     #[test]
     fn format_is_known_by_the_first_bytes() {
         for (start, format) in [
@@ -411,7 +545,9 @@ mod tests {
             (b"\x30\x65\x02\x01\x03\x30", Format::Pkcs12),
             (b"\xfe\xed\xfe\xed\0\0\0\x02", Format::Java("JKS")),
             (b"\xce\xce\xce\xce\0\0\0\x02", Format::Java("JCEKS")),
-            (b"\x30\x82\x01\x5a\x30\x82", Format::Pem),
+            (b"\x30\x82\x01\x5a\x30\x82", Format::Der),
+            (b"\x30\x2e\x02\x01\x00\x30", Format::Der),
+            (b"000 issuer", Format::Pem),
             (b"\x30\x84", Format::Pem),
             (b"-----BEGIN CERTIFICATE-----", Format::Pem),
             (b"", Format::Pem),

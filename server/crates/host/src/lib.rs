@@ -19,6 +19,7 @@ pub mod storage;
 pub mod tasks;
 pub mod tcp;
 pub mod temporary;
+pub mod text;
 
 use std::borrow::Cow;
 

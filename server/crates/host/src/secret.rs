@@ -9,7 +9,11 @@ use subtle::ConstantTimeEq as _;
 use zeroize::Zeroizing;
 
 use crate::storage::write_atomic;
-use crate::{error_chain, private};
+use crate::{error_chain, private, text};
+
+/// The warning about a secret that [is padded](Secret::is_padded), without its subject.
+pub const PADDING_WARNING: &str =
+    "begins or ends with a space, which counts as part of it; remove the space if it is a mistake";
 
 /// A text that debug output hides, and that is overwritten in memory when it is dropped.
 #[derive(Clone, PartialEq, Eq)]
@@ -23,7 +27,8 @@ impl Secret {
         Self(Zeroizing::new(text))
     }
 
-    /// Reads a file that contains only the secret, and that other users cannot read.
+    /// Reads a file that contains only the secret, and that other users cannot read. Spaces around
+    /// the secret belong to it, but cause a warning in the log.
     ///
     /// # Errors
     /// Fails like [`read_private_file`], and also unless the file has exactly one line.
@@ -31,10 +36,7 @@ impl Secret {
         let text = read_private_file(path)?;
         let text = Zeroizing::new(text);
 
-        // Windows PowerShell begins a UTF-8 file with a byte order mark.
-        let line = text
-            .trim_start_matches('\u{feff}')
-            .trim_end_matches(['\n', '\r']);
+        let line = text.trim_end_matches(['\n', '\r']);
         if line.is_empty() || line.contains(['\n', '\r']) {
             return Err(format!(
                 "`{}` must contain exactly one line, the secret",
@@ -42,7 +44,17 @@ impl Secret {
             ));
         }
 
-        Ok(Self::new(line.to_owned()))
+        let secret = Self::new(line.to_owned());
+        if secret.is_padded() {
+            tracing::warn!(file = %path.display(), "the secret {PADDING_WARNING}");
+        }
+        Ok(secret)
+    }
+
+    /// Returns whether the text begins or ends with white space. That is usually a mistake, but
+    /// trimming it would break a password that really has it.
+    pub fn is_padded(&self) -> bool {
+        self.0.trim().len() < self.0.len()
     }
 
     /// Reads a key that [`random_id`] generated from a file. If the file is missing, damaged or
@@ -83,10 +95,10 @@ impl std::fmt::Debug for Secret {
 /// Reads a file that other users cannot read.
 ///
 /// # Errors
-/// Fails like [`read_private_bytes`], and also if the file is not UTF-8.
+/// Fails like [`read_private_bytes`], and also if the file is not text.
 pub fn read_private_file(path: &Path) -> Result<String, String> {
-    String::from_utf8(read_private_bytes(path)?)
-        .map_err(|_| format!("`{}` is not UTF-8 text", path.display()))
+    let bytes = Zeroizing::new(read_private_bytes(path)?);
+    text::decode(&bytes).map_err(|error| format!("`{}`: {error}", path.display()))
 }
 
 /// Like [`read_private_file`], for a binary file.
@@ -176,6 +188,25 @@ mod tests {
         private::expose(&path);
         let error = Secret::from_file(&path).unwrap_err();
         assert!(error.ends_with(&private::repair_command(&path)), "{error}");
+    }
+
+    #[test]
+    fn secret_loses_its_line_end_but_keeps_spaces() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("secret");
+        let read = |bytes: &[u8]| {
+            write_atomic(&path, bytes).unwrap();
+            Secret::from_file(&path)
+        };
+
+        let utf16 = read(b"\xff\xfep\0\xe4\0\r\0\n\0\r\0\n\0").unwrap();
+        assert!(utf16.matches("pä") && !utf16.is_padded());
+        let padded = read(b"pa \r\n").unwrap();
+        assert!(padded.matches("pa ") && padded.is_padded());
+
+        let error = read(b"hunter\xe4\n").unwrap_err();
+        assert!(error.contains("secret`: line 1 is not UTF-8"), "{error}");
+        assert!(!error.contains("hunter"), "{error}");
     }
 
     #[test]

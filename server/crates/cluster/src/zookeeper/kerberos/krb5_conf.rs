@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use zooscope_host::KRB5_CONFIG_FILE;
+use zooscope_host::text::decode_foreign;
 
 /// The maximum depth of includes, which stops files that include each other.
 const MAX_INCLUDE_DEPTH: u32 = 4;
@@ -30,7 +31,7 @@ fn read_kdcs(file: &Path, realm: &str, depth: u32) -> Vec<String> {
         return Vec::new();
     }
 
-    let text = fs::read_to_string(file).unwrap_or_default();
+    let text = decode_foreign(&fs::read(file).unwrap_or_default());
     let mut kdcs = Vec::new();
 
     // The position in the file is the current section, followed by the names of the open braces.
@@ -108,7 +109,8 @@ mod tests {
         let directory = folder.path().join("conf.d");
         let realm_with = |kdc: &str| format!("[realms]\nA.TEST = {{\nkdc = {kdc}\n}}\n");
         fs::create_dir(&directory).unwrap();
-        fs::write(directory.join("site.conf"), realm_with("included")).unwrap();
+        let included = [b"# Caf\xe9\n", realm_with("included").as_bytes()].concat();
+        fs::write(directory.join("site.conf"), included).unwrap();
         fs::write(directory.join("site.conf.old"), realm_with("backup")).unwrap();
 
         let text = "
@@ -128,7 +130,8 @@ mod tests {
                 kdc = [::1]:88
                 admin_server = admin
               }";
-        fs::write(&main, format!("includedir {}\n{text}", directory.display())).unwrap();
+        let text = format!("\u{feff}includedir {}\r\n{text}", directory.display());
+        fs::write(&main, text).unwrap();
 
         assert_eq!(
             read_kdcs(&main, "A.TEST", 0),

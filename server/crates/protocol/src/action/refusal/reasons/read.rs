@@ -36,7 +36,7 @@ reasons! {
         #[refusal(NoNode, "there is no such znode")]
         ZnodeDeleted,
 
-        #[refusal(NoAuth, "the console has no permission to read this znode; check its ACL")]
+        #[refusal(NoAuth, "the console has no permission to read this znode; check its ACL, and the console's login to ZooKeeper")]
         ZnodeUnreadable,
 
         #[refusal(Forbidden, "your role is not allowed to read the data of `{path}`")]
