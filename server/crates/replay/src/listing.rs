@@ -6,6 +6,8 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use java_properties::{LineContent, PropertiesIter};
+use zooscope_host::text;
 use zooscope_protocol::Zxid;
 
 use crate::data_file::{DataFile, LogFile, SnapshotFile};
@@ -53,6 +55,12 @@ pub enum FindError {
         config: PathBuf,
         setting: String,
         folder: PathBuf,
+    },
+    #[error("line {line} of {} {why}; correct it, or name the folder with ZooKeeper's snapshots and logs instead", config.display())]
+    InvalidSetting {
+        config: PathBuf,
+        line: usize,
+        why: &'static str,
     },
     #[error("cannot read {}: {error}", path.display())]
     Unreadable { path: PathBuf, error: io::Error },
@@ -355,6 +363,7 @@ impl Listing {
 }
 
 /// The folders that a `zoo.cfg` names.
+#[derive(Default)]
 struct Settings {
     data_dir: Option<String>,
     data_log_dir: Option<String>,
@@ -362,37 +371,51 @@ struct Settings {
 
 impl Settings {
     fn read(config: &Path) -> Result<Self, FindError> {
-        let bytes = read_start(config, MAX_CONFIG_BYTES)?;
-        let text = String::from_utf8_lossy(&bytes);
-
-        // In Java's properties, `=`, `:` or a space ends the key, and the last line with a key
-        // counts.
-        let value = |key: &str| {
-            let mut rests = text
-                .lines()
-                .filter_map(|line| line.trim().strip_prefix(key));
-            let rest = rests
-                .rfind(|rest| rest.starts_with(['=', ':', ' ', '\t']))?
-                .trim();
-            Some(
-                rest.strip_prefix(['=', ':'])
-                    .unwrap_or(rest)
-                    .trim()
-                    .to_owned(),
-            )
+        let text = text::decode_foreign(&read_start(config, MAX_CONFIG_BYTES)?);
+        let invalid = |line, why| FindError::InvalidSetting {
+            config: config.to_owned(),
+            line,
+            why,
         };
-        Ok(Self {
-            data_dir: value("dataDir"),
-            data_log_dir: value("dataLogDir"),
-        })
+
+        let mut settings = Self::default();
+        for line in PropertiesIter::new_with_encoding(text.as_bytes(), encoding_rs::UTF_8) {
+            let line = match line.map_err(|error| error.line_number().unwrap_or(1)) {
+                Ok(line) => line,
+                // Unlike Java, the library also checks the escapes in comments.
+                Err(number) if is_comment(&text, number) => continue,
+                Err(number) => return Err(invalid(number, r"has an invalid `\u` escape")),
+            };
+
+            let (setting, value) = match line.content() {
+                LineContent::KVPair(key, value) if key == "dataDir" => {
+                    (&mut settings.data_dir, value)
+                }
+                LineContent::KVPair(key, value) if key == "dataLogDir" => {
+                    (&mut settings.data_log_dir, value)
+                }
+                LineContent::KVPair(..) | LineContent::Comment(_) => continue,
+            };
+            if value.contains(char::REPLACEMENT_CHARACTER) {
+                return Err(invalid(line.line_number(), "is not UTF-8 text"));
+            }
+            // ZooKeeper trims each value (`QuorumPeerConfig.parseProperties`).
+            *setting = Some(value.trim().to_owned());
+        }
+        Ok(settings)
     }
+}
+
+fn is_comment(properties: &str, line_number: usize) -> bool {
+    let line = properties.lines().nth(line_number - 1);
+    line.is_some_and(|line| line.trim_start().starts_with(['#', '!']))
 }
 
 /// Returns whether a path looks like ZooKeeper's configuration file, which Kafka calls
 /// `zookeeper.properties`.
 fn is_config(path: &Path) -> bool {
-    path.extension()
-        .is_some_and(|extension| extension == "cfg" || extension == "properties")
+    let extension = path.extension().unwrap_or_default().to_ascii_lowercase();
+    extension == "cfg" || extension == "properties"
 }
 
 /// Guesses the folder from which ZooKeeper was started. ZooKeeper resolves a relative `dataDir`

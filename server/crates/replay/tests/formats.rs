@@ -217,6 +217,42 @@ fn each_way_to_name_a_directory_finds_its_files() {
 }
 
 #[test]
+fn config_is_read_as_java_properties() {
+    let folder = TempDir::new().unwrap();
+    write_member(folder.path(), "café 1", &[0], 1..=3);
+    let config = folder.path().join("zoo.cfg");
+    let folders = |content: &[u8]| {
+        fs::write(&config, content).unwrap();
+        let listing = DirectoryListing::find(std::slice::from_ref(&config));
+        listing.map(|listing| listing.folders().to_vec())
+    };
+
+    let marked = "\u{feff}dataDir=café 1\r\n";
+    let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for content in [
+        marked.as_bytes(),
+        &utf16,
+        b"dataDir=old\ndataDir=caf\\u00e9\\ 1 \n",
+        b"dataDir=caf\\\r\n    \\u00e9 1\r\n\r\n",
+        b"# caf\xe9, from C:\\users\ndataDir=caf\\u00e9 1",
+    ] {
+        let expected = [folder.path().join("café 1/version-2")];
+        assert_eq!(folders(content).unwrap(), expected);
+    }
+
+    for (content, cause) in [
+        (&b"\ndataDir=caf\xe9 1"[..], "is not UTF-8"),
+        (b"\ndataDir=C:\\users", "invalid `\\u` escape"),
+    ] {
+        let error = folders(content).unwrap_err().to_string();
+        assert!(
+            error.starts_with("line 2 of ") && error.contains(cause),
+            "{error}"
+        );
+    }
+}
+
+#[test]
 fn a_copy_does_not_follow_its_config_to_the_original() {
     let folder = TempDir::new().unwrap();
     write_member(folder.path(), "original", &[0], 1..=9);
