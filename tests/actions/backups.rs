@@ -311,7 +311,7 @@ async fn files_of_zkui_and_zk_shell_and_folders_are_imported() {
 
     write(
         "zkui.txt",
-        "#App Config\n/shop/db=url=jdbc:h2:mem?a=b\r\n\n/shop/mail=text=one\\ntwo\n",
+        "\u{feff}#App Config\n/shop/db=url=jdbc:h2:mem?a=b\r\n\n/shop/mail=text=one\\ntwo\n",
     );
     write("zk-shell.json", include_str!("zk-shell-1.3.4.json"));
     write("conf/..data/schema-1735689600", "<schema/>");

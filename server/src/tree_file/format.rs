@@ -1,6 +1,6 @@
 //! The lines of the format `zooscope.tree.1`, and their writer.
 
-use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::io::{self, BufRead as _, BufReader, Write};
 
 use flate2::Compression;
 use flate2::bufread::GzDecoder;
@@ -87,7 +87,7 @@ pub enum Omission {
 #[serde(deny_unknown_fields)]
 pub struct Trailer {
     pub znodes: u64,
-    /// The hash of all lines between the header and the trailer.
+    /// The hash of all lines between the header and the trailer. A reader uses [`Checksum`].
     pub(super) sha256: String,
     /// The number of ephemeral znodes. The file lists them, but they are never imported.
     #[serde(default)]
@@ -109,6 +109,20 @@ pub struct CountedPaths {
     /// The first twenty of the counted paths.
     pub paths: Vec<ZnodePath>,
 }
+
+/// Checks the znodes of a file against its trailer.
+///
+/// The hash may be that of the lines as they are, which other programs can compute. It may also be
+/// that of the lines as [`FileWriter`] writes them, so that an editor or a JSON tool can change the
+/// line ends, the spaces and the order of keys.
+#[derive(Default)]
+pub(super) struct Checksum {
+    as_read: Sha256,
+    as_written: HashWriter,
+}
+
+#[derive(Default)]
+struct HashWriter(Sha256);
 
 /// Compresses a file in memory, piece by piece.
 #[derive(Debug)]
@@ -201,6 +215,30 @@ impl Trailer {
     }
 }
 
+impl Checksum {
+    pub(super) fn add(&mut self, line: &[u8], znode: &ZnodeLine) -> io::Result<()> {
+        self.as_read.update(line);
+        write_line(&mut self.as_written, znode)
+    }
+
+    pub(super) fn matches(self, trailer: &Trailer) -> bool {
+        [self.as_read, self.as_written.0]
+            .into_iter()
+            .any(|hash| hex::encode(hash.finalize()) == trailer.sha256)
+    }
+}
+
+impl Write for HashWriter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.update(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 impl FileWriter {
     pub fn new(header: &Header) -> io::Result<Self> {
         #[derive(Serialize)]
@@ -278,7 +316,12 @@ fn escaped_length(text: &str) -> usize {
 }
 
 fn json_line(value: &impl Serialize) -> io::Result<Vec<u8>> {
-    let mut line = serde_json::to_vec(value)?;
-    line.push(b'\n');
+    let mut line = Vec::new();
+    write_line(&mut line, value)?;
     Ok(line)
+}
+
+fn write_line(output: &mut impl Write, value: &impl Serialize) -> io::Result<()> {
+    serde_json::to_writer(&mut *output, value)?;
+    output.write_all(b"\n")
 }

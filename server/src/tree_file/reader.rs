@@ -3,6 +3,7 @@
 mod flat;
 mod foreign;
 mod size;
+mod unsorted;
 mod zoonavigator;
 
 use std::cell::Cell;
@@ -13,14 +14,14 @@ use std::sync::Arc;
 use flate2::bufread::MultiGzDecoder;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use sha2::{Digest as _, Sha256};
+use zooscope_host::text::{InvalidText, TextReader};
 use zooscope_model::{Coverage, PutResult, Record, Tree};
 use zooscope_protocol::action::refusal::{FileDefect, FileRefusal};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{AclEntry, Stat, ZnodePath, Zxid};
 
 use self::size::{MAX_METADATA_BYTES, ZnodeSize};
-use super::format::{FORMAT, Header, Omission, Trailer, ZnodeLine};
+use super::format::{Checksum, FORMAT, Header, Omission, Trailer, ZnodeLine};
 use super::{Entry, TreeFile};
 
 /// The maximum size of a file before it is decompressed.
@@ -30,7 +31,7 @@ const MAX_TEXT_BYTES: u64 = 2 * 1024 * 1024 * 1024;
 /// in base64.
 pub const MAX_LINE_BYTES: u64 = 24 * 1024 * 1024;
 const MAX_ZNODES: usize = 2_000_000;
-const MAX_MESSAGE_CHARS: usize = 200;
+const MAX_MESSAGE_CHARS: usize = 160;
 const MAX_CLUSTER_CHARS: usize = 100;
 /// The memory of a znode in a tree, without its name and its data.
 const ZNODE_OVERHEAD_BYTES: usize = 256;
@@ -45,6 +46,7 @@ const ALL_PERMISSIONS: u32 = 31;
 #[derive(Debug)]
 enum ReadError {
     Defect(FileDefect),
+    InvalidText(InvalidText),
     NoMemory,
 }
 
@@ -65,6 +67,8 @@ struct FileBuilder<'a> {
     file: TreeFile,
     distinct_acls: HashSet<Arc<[AclEntry]>>,
     reserve: &'a mut dyn FnMut(usize) -> bool,
+    /// The memory that was reserved, and that has been freed since.
+    spare_bytes: usize,
 }
 
 struct Lines<R> {
@@ -96,30 +100,35 @@ pub fn read(
     mut input: impl BufRead,
     reserve: &mut dyn FnMut(usize) -> bool,
 ) -> Result<TreeFile, FileRefusal> {
-    let at_start = |error| ReadError::from(error).at(1);
-
-    let is_gzip = input.fill_buf().map_err(at_start)?.first() == Some(&GZIP_FIRST_BYTE);
+    let first_bytes = input.fill_buf();
+    let first_bytes = first_bytes.map_err(|error| ReadError::from(error).at(1))?;
+    let is_gzip = first_bytes.first() == Some(&GZIP_FIRST_BYTE);
     let input: Box<dyn Read> = if is_gzip {
         Box::new(MultiGzDecoder::new(input))
     } else {
         Box::new(input)
     };
-    let mut input = Limited {
+    let mut text = TextReader::new(BufReader::new(Limited {
         input,
         bytes_left: MAX_TEXT_BYTES,
-    };
+    }));
 
     // A single read may not return enough bytes to detect the format, because an upload can arrive
-    // in pieces of any size.
+    // in pieces of any size. Invalid text is reported by a later read, and only if the file begins
+    // like an export. Converting a ZIP file to UTF-8 would not help.
     let mut start = Vec::new();
-    let read = input.by_ref().take(FORMAT_BYTES).read_to_end(&mut start);
-    read.map_err(at_start)?;
-    let text = BufReader::new(start.as_slice().chain(input));
+    let read = text.by_ref().take(FORMAT_BYTES).read_to_end(&mut start);
+    match read.map_err(ReadError::from) {
+        Ok(_) | Err(ReadError::InvalidText(_)) => {}
+        Err(error) => return Err(error.at(1)),
+    }
+    let text = BufReader::new(start.as_slice().chain(text));
 
     let mut builder = FileBuilder {
         file: TreeFile::default(),
         distinct_acls: HashSet::new(),
         reserve,
+        spare_bytes: 0,
     };
     let mut characters = start.iter().filter(|byte| !byte.is_ascii_whitespace());
 
@@ -159,29 +168,30 @@ fn read_lines(
     builder.file.is_partial = header.partial;
     builder.file.certainty = header.certainty;
 
-    let mut hash = Sha256::new();
+    let mut checksum = Checksum::default();
     // The first line that is not a znode must be the trailer. If it is neither, the error about the
     // znode is reported.
     let trailer: Trailer = loop {
         let line = lines.next()?;
-        match parse(line) {
-            Ok(znode) => builder.add(znode)?,
+        let znode = match parse(line) {
+            Ok(znode) => znode,
             Err(defect) => break parse(line).map_err(|_| defect)?,
-        }
-        hash.update(line);
+        };
+        checksum.add(line, &znode)?;
+        builder.add(znode)?;
     };
 
     let znodes = builder.file.entries.len() as u64;
-    if trailer.znodes != znodes || trailer.sha256 != hex::encode(hash.finalize()) {
+    if trailer.znodes != znodes || !checksum.matches(&trailer) {
         return Err(FileDefect::WrongChecksum.into());
     }
     if znodes == 0 {
         return Err(FileDefect::NoZnodes.into());
     }
 
-    // Reading to the end also makes gzip verify its own checksum, which covers the header.
-    if !lines.text.fill_buf()?.is_empty() {
-        lines.number += 1;
+    // Reading to the end also makes gzip verify its own checksum, which covers the header. Its
+    // error belongs to the trailer's line, so no further line is counted unless more text follows.
+    if !lines.text.fill_buf()?.is_empty() && !lines.next()?.is_empty() {
         return Err(FileDefect::TextAfterEnd.into());
     }
     Ok(())
@@ -193,10 +203,11 @@ fn parse_header(line: &[u8]) -> Result<Header, FileDefect> {
         format: Option<String>,
     }
 
-    if parse::<Format>(line)?.format.as_deref() != Some(FORMAT) {
-        return Err(FileDefect::UnknownFormat);
+    match parse::<Format>(line) {
+        Ok(first) if first.format.as_deref() == Some(FORMAT) => parse(line),
+        Ok(_) | Err(FileDefect::InvalidJson { .. }) => Err(FileDefect::UnknownFormat),
+        Err(defect) => Err(defect),
     }
-    parse(line)
 }
 
 fn parse<T: DeserializeOwned>(line: &[u8]) -> Result<T, FileDefect> {
@@ -241,8 +252,16 @@ impl<R: BufRead> Lines<R> {
         }
     }
 
-    /// Returns the next line, which is empty at the end of the file.
+    /// Returns the next line that is not blank, or an empty one at the end of the file.
     fn next(&mut self) -> Result<&[u8], ReadError> {
+        self.advance()?;
+        while !self.line.is_empty() && self.line.trim_ascii_start().is_empty() {
+            self.advance()?;
+        }
+        Ok(&self.line)
+    }
+
+    fn advance(&mut self) -> Result<(), ReadError> {
         self.line.clear();
         self.number += 1;
 
@@ -253,7 +272,15 @@ impl<R: BufRead> Lines<R> {
             }
             .into());
         }
-        Ok(&self.line)
+
+        // A file whose lines end with CR alone is a single line here. A CR can also be part of a
+        // value from zkui, so it counts as a line end only if the start of a znode follows.
+        let starts_znode = |pair: &[u8]| matches!(pair, [b'\r', b'{' | b'/']);
+        if self.number == 1 && self.line.contains(&b'\r') && self.line.windows(2).any(starts_znode)
+        {
+            return Err(FileDefect::InvalidLineEnds.into());
+        }
+        Ok(())
     }
 }
 
@@ -334,6 +361,15 @@ impl FileBuilder<'_> {
         }
     }
 
+    fn check_acl(acl: &[AclEntry]) -> Result<(), FileDefect> {
+        let is_valid =
+            |entry: &AclEntry| !entry.scheme.is_empty() && entry.permissions <= ALL_PERMISSIONS;
+        match !acl.is_empty() && acl.iter().all(is_valid) {
+            true => Ok(()),
+            false => Err(FileDefect::InvalidAcl),
+        }
+    }
+
     /// Checks that a znode fits into the tree read so far. Returns the additional bytes of memory
     /// that its ancestors need because of it.
     fn check_position(&self, path: &ZnodePath, is_top: bool) -> Result<usize, FileDefect> {
@@ -368,11 +404,7 @@ impl FileBuilder<'_> {
             return Ok(known.clone());
         }
 
-        let is_valid =
-            |entry: &AclEntry| !entry.scheme.is_empty() && entry.permissions <= ALL_PERMISSIONS;
-        if acl.is_empty() || !acl.iter().all(is_valid) {
-            return Err(FileDefect::InvalidAcl.into());
-        }
+        Self::check_acl(&acl)?;
 
         let bytes =
             |entry: &AclEntry| 2 * size_of::<AclEntry>() + entry.scheme.len() + entry.id.len();
@@ -384,7 +416,10 @@ impl FileBuilder<'_> {
     }
 
     fn reserve(&mut self, bytes: usize) -> Result<(), ReadError> {
-        (self.reserve)(bytes)
+        let reused = bytes.min(self.spare_bytes);
+        self.spare_bytes -= reused;
+
+        (self.reserve)(bytes - reused)
             .then_some(())
             .ok_or(ReadError::NoMemory)
     }
@@ -481,6 +516,10 @@ impl ReadError {
     fn at(self, line: u64) -> FileRefusal {
         match self {
             Self::Defect(defect) => FileRefusal::InvalidFile { line, defect },
+            Self::InvalidText(InvalidText { line }) => FileRefusal::InvalidFile {
+                line,
+                defect: FileDefect::InvalidText,
+            },
             Self::NoMemory => FileRefusal::UploadMemoryFull { line },
         }
     }
@@ -494,6 +533,11 @@ impl From<FileDefect> for ReadError {
 
 impl From<io::Error> for ReadError {
     fn from(error: io::Error) -> Self {
+        let error = match error.downcast() {
+            Ok(cause) => return Self::InvalidText(cause),
+            Err(error) => error,
+        };
+
         Self::Defect(match error.kind() {
             io::ErrorKind::UnexpectedEof => FileDefect::Truncated,
             io::ErrorKind::FileTooLarge => FileDefect::TextTooLarge {

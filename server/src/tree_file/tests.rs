@@ -11,6 +11,13 @@ use zooscope_protocol::action::refusal::{FileDefect, FileRefusal};
 use super::*;
 
 const HEADER: &str = r#"{"format":"zooscope.tree.1","cluster":"prod","path":"/a","at":"2026-01-31T03:12:00Z","acl":true}"#;
+/// An export as released versions write it. The form of its lines must never change, because the
+/// checksum of an export that an editor has saved is computed from that form.
+const EXPORT: &str = r#"{"format":"zooscope.tree.1","cluster":"prod","path":"/a","at":"2026-01-31T03:12:00Z","acl":true}
+{"path":"/a","text":"","acl":[{"scheme":"world","id":"anyone","permissions":31}],"children_created":1}
+{"path":"/a/é","base64":"77u/eA0K","acl":[{"scheme":"world","id":"anyone","permissions":31}],"children_created":0}
+{"znodes":2,"sha256":"7b8873733fd01e24c45ba0930ed84aeea63bfea03194e531799e5c2df97d9e4f"}
+"#;
 
 fn path(text: &str) -> ZnodePath {
     ZnodePath::parse(text).unwrap()
@@ -238,6 +245,119 @@ fn zoonavigator_export_gets_counters_and_one_top() {
         line > 20 && found == FileDefect::ParentMissing,
         "{line}: {found:?}"
     );
+}
+
+/// Returns the znodes of a file as `PATH=DATA`.
+fn contents(bytes: impl AsRef<[u8]>) -> Vec<String> {
+    let file = parse(bytes).unwrap();
+    let describe = |(path, znode)| {
+        let data = file.data(znode).unwrap();
+        format!("{path}={}", str::from_utf8(&data).unwrap())
+    };
+    file.tree.subtree(&file.top).map(describe).collect()
+}
+
+#[test]
+fn each_format_is_read_however_it_was_saved() {
+    // The data begins with a byte order mark and has line ends, which must all stay.
+    let expected = ["/a=", "/a/é=\u{feff}x\r\n"];
+    let acl = r#""acl":[{"scheme":"world","id":"anyone","permissions":["read"]}]"#;
+    let (parent, child) = (
+        format!(r#""h":{{"path":"/a","data":"",{acl}}}"#),
+        format!(r#""h":{{{acl},"data":"77u/eA0K","path":"/a/é"}}"#),
+    );
+
+    for text in [
+        EXPORT.to_owned(),
+        format!("[{{{parent},\n\"t\":[{{{child},\"t\":[]}}]}}]\n"),
+        format!("[{{\"t\":[{{\"t\":[],{child}}}],\n{parent}}}]\n"),
+        "{\n  \"/a/é\": {\"content\": \"77u/eA0K\"},\n  \"/a\": {\"content\": \"\"}\n}\n".into(),
+        "#App Config\n/a=é=\u{feff}x\r\\n\n".into(),
+    ] {
+        let windows = format!("\u{feff}\r\n{}\r\n  \r\n", text.replace('\n', "\r\n"));
+        let utf16 = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+
+        for file in [
+            text.as_bytes().to_vec(),
+            text.trim_end().into(),
+            gzip(&windows),
+            windows.into_bytes(),
+            utf16,
+        ] {
+            assert_eq!(contents(file), expected, "{text}");
+        }
+
+        let latin1 = text.replace('\u{feff}', "");
+        let latin1: Vec<u8> = latin1.chars().map(|letter| letter as u8).collect();
+        let line = 1 + text.lines().position(|line| line.contains('é')).unwrap();
+        assert_eq!(defect(latin1), (line as u64, FileDefect::InvalidText));
+    }
+}
+
+#[test]
+fn checksum_ignores_key_order_but_not_values() {
+    let sort_keys = |line| format!("{}\r\n", serde_json::from_str::<Value>(line).unwrap());
+    let sorted: String = EXPORT.lines().map(sort_keys).collect();
+    assert!(sorted.contains("\n{\"acl\":[{\"id\":"), "{sorted}");
+    assert_eq!(contents(&sorted), contents(EXPORT));
+
+    for (old, new) in [("eA0K", "eQ0K"), (":31", ":1"), ("ted\":1", "ted\":2")] {
+        let changed = sorted.replace(old, new);
+        assert_eq!(defect(changed), (4, FileDefect::WrongChecksum), "{old}");
+    }
+}
+
+#[test]
+fn invalid_znode_of_another_tool_is_refused_with_its_line() {
+    let zk_shell = json!({"/a": {"acls": [{"perms": 32, "id": {"scheme": "ip", "id": "::1"}}]}});
+    let mut zoonavigator = json!([zoonavigator_tree("/a", &[])]);
+    zoonavigator[0]["h"]["acl"] = json!([]);
+
+    for file in [zk_shell, zoonavigator] {
+        assert_eq!(defect(format!("\n\n{file}")), (3, FileDefect::InvalidAcl));
+    }
+
+    let zkui = format!("/a=b=1\n{}=b=1\n", "/a".repeat(Tree::MAX_DEPTH));
+    assert_eq!(defect(zkui), (2, FileDefect::PathTooDeep { max: 256 }));
+}
+
+#[test]
+fn lines_that_end_with_cr_alone_are_refused() {
+    for text in [EXPORT, "/a=b=1\n/a=c=2\n"] {
+        let text = text.replace('\n', "\r");
+        assert_eq!(defect(text), (1, FileDefect::InvalidLineEnds));
+    }
+}
+
+#[test]
+fn backup_of_another_tool_is_told_the_known_formats() {
+    for file in [
+        &b"PK\x03\x04\x14\0\xff"[..],
+        b"ZKSN\0\0\0\x02\xff\xff",
+        b"{\n  \"nodes\": []\n}\n",
+        br#"{"/a": {"cversion": 0, "data": "aGk="}}"#,
+        br#"{"/a": "hi"}"#,
+        br#"[{"path": "/a", "data": "hi"}]"#,
+        b"/a\n/a/b\n",
+        b"# YAML\na: hi\n",
+    ] {
+        let sentence = zooscope_protocol::Refusal::from(parse(file).unwrap_err()).to_string();
+        assert!(sentence.contains("ZooNavigator, zkui or"), "{sentence}");
+    }
+}
+
+#[test]
+fn data_that_waits_for_sorting_is_reserved_once() {
+    let mut tree = zoonavigator_tree("/a", &[]);
+    tree["h"]["data"] = json!("A".repeat(400_000));
+
+    let mut reserved = 0;
+    let mut reserve = |bytes| {
+        reserved += bytes;
+        true
+    };
+    read(json!([tree]).to_string().as_bytes(), &mut reserve).unwrap();
+    assert!((300_000..310_000).contains(&reserved), "{reserved}");
 }
 
 proptest! {

@@ -7,7 +7,6 @@
 //!   this form.
 
 use std::cell::Cell;
-use std::collections::HashMap;
 use std::fmt;
 use std::io::BufRead;
 
@@ -17,19 +16,12 @@ use zooscope_protocol::action::refusal::{FileDefect, FileRefusal};
 use zooscope_protocol::{AclEntry, Bytes, ZnodePath};
 
 use super::size::ZnodeSize;
-use super::{FileBuilder, Lines, ReadError, ZNODE_OVERHEAD_BYTES, ZnodeLimit};
+use super::unsorted::UnsortedZnodes;
+use super::{FileBuilder, Lines, ReadError, ZnodeLimit};
 use crate::tree_file::format::{Omission, ZnodeLine};
 
 /// The text that zkui exports in place of a password for users without the role ADMIN.
 const ZKUI_MASK: &[u8] = b"SOPA/PIPA BLACKLISTED VALUE";
-
-/// Collects the znodes of a file until all are known and can be sorted.
-struct UnsortedZnodes<'a, 'b> {
-    builder: &'a mut FileBuilder<'b>,
-    lines: HashMap<ZnodePath, ZnodeLine>,
-    /// The closest common ancestor of the znodes so far.
-    top: Option<ZnodePath>,
-}
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -92,14 +84,14 @@ pub(super) fn read_zkui(
     znodes.finish().map_err(|error| error.at(1))
 }
 
-/// Parses a line of a zkui export. Returns `None` for a comment or an empty line.
+/// Parses a line of a zkui export. Returns `None` for a comment.
 fn parse_property(line: &[u8]) -> Result<Option<ZnodeLine>, FileDefect> {
     let line = line.strip_suffix(b"\n").unwrap_or(line);
     let line = line.strip_suffix(b"\r").unwrap_or(line);
     match line.trim_ascii_start().first() {
-        None | Some(b'#') => return Ok(None),
+        Some(b'#') => return Ok(None),
         Some(b'-') => return Err(FileDefect::DeletesProperty),
-        Some(_) => {}
+        _ => {}
     }
 
     let mut fields = line.splitn(3, |byte| *byte == b'=');
@@ -201,74 +193,5 @@ impl ShellZnode {
         let acl: Vec<_> = self.acls.into_iter().map(entry).collect();
         line.acl = Some(acl).filter(|acl| !acl.is_empty());
         line
-    }
-}
-
-impl<'a, 'b> UnsortedZnodes<'a, 'b> {
-    fn new(builder: &'a mut FileBuilder<'b>) -> Self {
-        Self {
-            builder,
-            lines: HashMap::new(),
-            top: None,
-        }
-    }
-
-    /// Moves the top up until it is an ancestor of this path, or the path itself.
-    fn include(&mut self, path: &ZnodePath) {
-        let top = self.top.get_or_insert_with(|| path.clone());
-        while !path.is_within(top) {
-            *top = top.parent().unwrap_or_default();
-        }
-    }
-
-    fn add(&mut self, line: ZnodeLine) -> Result<(), ReadError> {
-        let entry_bytes =
-            |entry: &AclEntry| size_of_val(entry) + entry.scheme.len() + entry.id.len();
-        let acl_bytes: usize = line.acl.iter().flatten().map(entry_bytes).sum();
-        let data_bytes = line.base64.as_ref().map_or(0, |data| data.0.len());
-        let path_bytes = line.path.as_str().len();
-        self.builder
-            .reserve(size_of_val(&line) + path_bytes + data_bytes + acl_bytes)?;
-
-        self.builder.file.has_acls |= line.acl.is_some();
-        self.include(&line.path);
-
-        match self.lines.insert(line.path.clone(), line) {
-            Some(_) => Err(FileDefect::DuplicatePath.into()),
-            None => Ok(()),
-        }
-    }
-
-    fn skip(&mut self, path: ZnodePath) -> Result<(), ReadError> {
-        self.builder
-            .reserve(ZNODE_OVERHEAD_BYTES + path.as_str().len())?;
-        self.builder.file.skipped.insert(path);
-        Ok(())
-    }
-
-    /// Adds the znodes to the file, each after its parent. Missing parents become placeholders.
-    fn finish(self) -> Result<(), ReadError> {
-        let top = self.top.ok_or(FileDefect::NoZnodes)?;
-        let builder = self.builder;
-        builder.file.top = top.clone();
-
-        let mut lines: Vec<ZnodeLine> = self.lines.into_values().collect();
-        lines.sort_unstable_by(|a, b| a.path.segments().cmp(b.path.segments()));
-
-        for line in lines {
-            FileBuilder::check_depth(&line.path)?;
-
-            let is_empty = builder.file.entries.is_empty();
-            let ancestors = std::iter::successors(line.path.parent(), ZnodePath::parent);
-            let is_missing = |path: &ZnodePath| is_empty || builder.file.tree.get(path).is_none();
-            let missing = ancestors.take_while(|path| path.is_within(&top) && is_missing(path));
-
-            for path in missing.collect::<Vec<_>>().into_iter().rev() {
-                builder.add(ZnodeLine::placeholder(path))?;
-            }
-            builder.add(line)?;
-        }
-
-        Ok(())
     }
 }

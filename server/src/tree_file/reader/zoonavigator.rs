@@ -4,6 +4,7 @@
 //! `JsonZNodeExport` and `JsonCofree`.
 
 use std::cell::Cell;
+use std::collections::HashSet;
 use std::fmt;
 use std::io::BufRead;
 
@@ -13,6 +14,7 @@ use zooscope_protocol::action::refusal::{FileDefect, FileRefusal};
 use zooscope_protocol::{AclEntry, Bytes, ZnodePath};
 
 use super::size::ZnodeSize;
+use super::unsorted::UnsortedZnodes;
 use super::{FileBuilder, ReadError, ZnodeLimit};
 use crate::tree_file::format::ZnodeLine;
 
@@ -42,78 +44,66 @@ enum AclPermission {
     Admin = 16,
 }
 
+#[derive(Deserialize)]
+#[serde(field_identifier)]
+enum TreeKey {
+    #[serde(rename = "h")]
+    Znode,
+    #[serde(rename = "t")]
+    Children,
+}
+
 struct Parser<'a, 'b> {
-    builder: &'a mut FileBuilder<'b>,
+    znodes: UnsortedZnodes<'a, 'b>,
     znode_size: &'a Cell<ZnodeSize>,
     /// The error that has stopped the parser. It is kept here, because serde can pass on a custom
     /// error only as text.
     error: Option<ReadError>,
 }
 
-/// A list of trees. `parent` is `None` at the top of the file.
-struct Siblings<'p, 'a, 'b> {
-    parser: &'p mut Parser<'a, 'b>,
-    parent: Option<&'p ZnodePath>,
-}
+/// A list of trees. Its value is the set of the parents that their paths name.
+struct Siblings<'p, 'a, 'b>(&'p mut Parser<'a, 'b>);
 
-/// One tree in a list of sibling trees.
-struct Subtree<'p, 'a, 'b>(Siblings<'p, 'a, 'b>);
+/// One tree. Its value is the path of its top.
+struct Subtree<'p, 'a, 'b>(&'p mut Parser<'a, 'b>);
 
 pub(super) fn read(text: impl BufRead, builder: &mut FileBuilder<'_>) -> Result<(), FileRefusal> {
-    builder.file.has_acls = true;
     builder.file.may_have_ephemerals = true;
 
     let znode_size = &Cell::new(ZnodeSize::default());
     let mut json = serde_json::Deserializer::from_reader(ZnodeLimit { text, znode_size });
     let mut parser = Parser {
-        builder,
+        znodes: UnsortedZnodes::new(builder),
         znode_size,
         error: None,
     };
-    let trees = Siblings {
-        parser: &mut parser,
-        parent: None,
-    };
 
-    match trees.deserialize(&mut json).and_then(|_| json.end()) {
-        Ok(()) if parser.builder.file.entries.is_empty() => {
-            Err(ReadError::from(FileDefect::NoZnodes).at(1))
-        }
-        Ok(()) => Ok(()),
-        Err(error) => {
-            let line = error.line().max(1) as u64;
-            let cause = parser.error;
-            let cause = cause.unwrap_or_else(|| ReadError::of_json(error, znode_size.get()));
-            Err(cause.at(line))
-        }
+    let parsed = Siblings(&mut parser).deserialize(&mut json);
+    if let Err(error) = parsed.and_then(|_| json.end()) {
+        let line = error.line().max(1) as u64;
+        let cause = parser.error;
+        let cause = cause.unwrap_or_else(|| ReadError::of_json(error, znode_size.get()));
+        return Err(cause.at(line));
     }
+    parser.znodes.finish().map_err(|error| error.at(1))
 }
 
 impl Parser<'_, '_> {
-    fn add(&mut self, znode: ExportedZnode, parent: Option<&ZnodePath>) -> Result<(), ReadError> {
+    fn add(&mut self, znode: ExportedZnode) -> Result<(), ReadError> {
         self.znode_size.set(ZnodeSize::default());
 
-        let file = &mut self.builder.file;
-        match parent {
-            Some(_) if znode.path.parent().as_ref() != parent => {
-                return Err(FileDefect::ParentMissing.into());
-            }
-            Some(_) => {}
-            None if file.entries.is_empty() => file.top = znode.path.clone(),
-            // A second tree with the same parent means that several znodes were selected for the
-            // export. Their parent becomes the top.
-            None if znode.path.parent() == file.top.parent() => {
-                file.top = file.top.parent().unwrap_or_default();
-            }
-            None => {}
-        }
-
         let acl = znode.acl.into_iter().map(AclEntry::from).collect();
-        self.builder.add(ZnodeLine {
+        self.znodes.add(ZnodeLine {
             base64: Some(znode.data),
             acl: Some(acl),
             ..ZnodeLine::new(znode.path)
         })
+    }
+
+    /// Keeps the cause, and returns an error that stops serde.
+    fn stop<E: serde::de::Error>(&mut self, cause: ReadError) -> E {
+        self.error = Some(cause);
+        E::custom("invalid znode")
     }
 }
 
@@ -132,68 +122,70 @@ impl From<ExportedAclEntry> for AclEntry {
 }
 
 impl<'de> DeserializeSeed<'de> for Siblings<'_, '_, '_> {
-    type Value = ();
+    type Value = HashSet<Option<ZnodePath>>;
 
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
         deserializer.deserialize_seq(self)
     }
 }
 
 impl<'de> Visitor<'de> for Siblings<'_, '_, '_> {
-    type Value = ();
+    type Value = HashSet<Option<ZnodePath>>;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("a list of znodes")
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut trees: A) -> Result<(), A::Error> {
-        let Self { parser, parent } = self;
-
-        while trees
-            .next_element_seed(Subtree(Siblings { parser, parent }))?
-            .is_some()
-        {}
-        Ok(())
+    fn visit_seq<A: SeqAccess<'de>>(self, mut trees: A) -> Result<Self::Value, A::Error> {
+        let mut parents = HashSet::new();
+        while let Some(path) = trees.next_element_seed(Subtree(self.0))? {
+            parents.insert(path.parent());
+        }
+        Ok(parents)
     }
 }
 
 impl<'de> DeserializeSeed<'de> for Subtree<'_, '_, '_> {
-    type Value = ();
+    type Value = ZnodePath;
 
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<ZnodePath, D::Error> {
         deserializer.deserialize_map(self)
     }
 }
 
 impl<'de> Visitor<'de> for Subtree<'_, '_, '_> {
-    type Value = ();
+    type Value = ZnodePath;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("an object with `h` and `t`")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
-        let Self(Siblings { parser, parent }) = self;
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<ZnodePath, A::Error> {
+        let Self(parser) = self;
+        let (mut path, mut parents) = (None, None);
 
-        expect_key(&mut map, "h")?;
-        let znode: ExportedZnode = map.next_value()?;
-        let path = znode.path.clone();
-        if let Err(error) = parser.add(znode, parent) {
-            parser.error = Some(error);
-            return Err(A::Error::custom("invalid znode"));
+        while let Some(key) = map.next_key()? {
+            match key {
+                TreeKey::Znode if path.is_none() => {
+                    let znode: ExportedZnode = map.next_value()?;
+                    path = Some(znode.path.clone());
+                    if let Err(cause) = parser.add(znode) {
+                        return Err(parser.stop(cause));
+                    }
+                }
+                TreeKey::Children if parents.is_none() => {
+                    parents = Some(map.next_value_seed(Siblings(parser))?);
+                }
+                TreeKey::Znode => return Err(A::Error::duplicate_field("h")),
+                TreeKey::Children => return Err(A::Error::duplicate_field("t")),
+            }
         }
 
-        expect_key(&mut map, "t")?;
-        map.next_value_seed(Siblings {
-            parser,
-            parent: Some(&path),
-        })
-    }
-}
-
-fn expect_key<'de, A: MapAccess<'de>>(map: &mut A, key: &'static str) -> Result<(), A::Error> {
-    match map.next_key::<String>()? {
-        Some(found) if found == key => Ok(()),
-        _ => Err(A::Error::missing_field(key)),
+        let path = path.ok_or_else(|| A::Error::missing_field("h"))?;
+        let parents = parents.ok_or_else(|| A::Error::missing_field("t"))?;
+        if parents.iter().any(|parent| parent.as_ref() != Some(&path)) {
+            return Err(parser.stop(FileDefect::ParentMissing.into()));
+        }
+        Ok(path)
     }
 }

@@ -32,6 +32,8 @@ fn file_refusals() {
         InvalidCounter,
         InvalidProperty,
         DeletesProperty,
+        InvalidText,
+        InvalidLineEnds,
     ];
 
     let mut examples = Vec::from(defects.map(|defect| InvalidFile { line: 7, defect }));

@@ -4,6 +4,7 @@ use crate::fact::{FactPath, Verbatim, Wording, counted, fact};
 use crate::tree::export::OmissionReason;
 
 const MIB: u64 = 1024 * 1024;
+const KNOWN_FORMATS: &str = "an export from Zooscope, ZooNavigator, zkui or zk-shell";
 
 reasons! {
     #[code(FileRefusalKind)]
@@ -104,18 +105,25 @@ fact!(
         InvalidProperty,
         /// A line in a zkui file deletes a znode.
         DeletesProperty,
+        /// The line is neither UTF-8 nor UTF-16 with a byte order mark.
+        InvalidText,
+        /// The lines end with a carriage return alone.
+        InvalidLineEnds,
     }
 );
 
 impl Wording for FileDefect {
     fn sentence(&self) -> String {
         let sentence = match self {
-            Self::UnknownFormat => {
-                "this is not an export from Zooscope, ZooNavigator, zkui or zk-shell"
-            }
+            Self::UnknownFormat => &format!("this is not {KNOWN_FORMATS}"),
+            Self::InvalidText => "the text is not UTF-8; save the file as UTF-8",
+            Self::InvalidLineEnds => "the lines end with CR alone; save the file with LF or CRLF",
             Self::DamagedGzip => "the compressed data is damaged",
             Self::Truncated => "the file is truncated; export it again",
-            Self::InvalidJson { column, error } => &format!("{} at column {column}", error.text()),
+            Self::InvalidJson { column, error } => &format!(
+                "{} at column {column}; the file must be {KNOWN_FORMATS}",
+                error.text()
+            ),
             Self::WrongChecksum => {
                 "the checksum or the number of znodes is wrong, so the file was changed after the export"
             }
@@ -142,9 +150,9 @@ impl Wording for FileDefect {
             Self::InvalidAcl => {
                 "the ACL is empty, or has an entry without a scheme or with unknown permissions"
             }
-            Self::InvalidProperty => {
-                "a line of a zkui export must have the form `/PARENT=NAME=VALUE`"
-            }
+            Self::InvalidProperty => &format!(
+                "a line of a zkui export must have the form `/PARENT=NAME=VALUE`; the file must be {KNOWN_FORMATS}"
+            ),
             Self::DeletesProperty => {
                 "the line deletes a znode, which imports do not support; remove the line"
             }
