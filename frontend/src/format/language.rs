@@ -1,5 +1,7 @@
 //! The language of a text, guessed from its content and from the name of its znode.
 
+use zooscope_protocol::text::padding::text_without_padding;
+
 use crate::format::bytes::json;
 
 /// The number of lines at the start of a text from which its language is guessed.
@@ -30,7 +32,7 @@ impl Language {
     /// Guesses the language of `text`, which may be truncated or have syntax errors. `name` is the
     /// name or the path of its znode, and may be empty.
     pub fn detect(name: &str, text: &str) -> Self {
-        let text = text.trim_start_matches('\u{feff}').trim();
+        let text = text_without_padding(text).trim();
 
         match name.rsplit_once('.').map(|(_, extension)| extension) {
             _ if begins_like_json(text) => Self::Json,

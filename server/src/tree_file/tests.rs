@@ -280,6 +280,7 @@ fn each_format_is_read_however_it_was_saved() {
         for file in [
             text.as_bytes().to_vec(),
             text.trim_end().into(),
+            text.replace('\n', "\r\r\n").into(),
             gzip(&windows),
             windows.into_bytes(),
             utf16,

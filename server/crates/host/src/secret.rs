@@ -31,18 +31,19 @@ impl Secret {
     /// the secret belong to it, but cause a warning in the log.
     ///
     /// # Errors
-    /// Fails like [`read_private_file`], and also unless the file has exactly one line.
+    /// Fails like [`read_private_file`], and also unless the file has exactly one line that
+    /// is not blank.
     pub fn from_file(path: &Path) -> Result<Self, String> {
         let text = read_private_file(path)?;
         let text = Zeroizing::new(text);
 
-        let line = text.trim_end_matches(['\n', '\r']);
-        if line.is_empty() || line.contains(['\n', '\r']) {
+        let mut lines = text.split(['\n', '\r']).filter(|it| !it.trim().is_empty());
+        let (Some(line), None) = (lines.next(), lines.next()) else {
             return Err(format!(
                 "`{}` must contain exactly one line, the secret",
                 path.display()
             ));
-        }
+        };
 
         let secret = Self::new(line.to_owned());
         if secret.is_padded() {
@@ -201,7 +202,7 @@ mod tests {
 
         let utf16 = read(b"\xff\xfep\0\xe4\0\r\0\n\0\r\0\n\0").unwrap();
         assert!(utf16.matches("pä") && !utf16.is_padded());
-        let padded = read(b"pa \r\n").unwrap();
+        let padded = read(b"\npa \r\n  \r\n").unwrap();
         assert!(padded.matches("pa ") && padded.is_padded());
 
         let error = read(b"hunter\xe4\n").unwrap_err();

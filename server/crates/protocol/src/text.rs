@@ -5,5 +5,6 @@ pub mod duration;
 pub mod escape;
 pub mod layers;
 pub mod moment;
+pub mod padding;
 pub mod protobuf;
 pub mod size;

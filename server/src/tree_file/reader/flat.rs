@@ -86,8 +86,9 @@ pub(super) fn read_zkui(
 
 /// Parses a line of a zkui export. Returns `None` for a comment.
 fn parse_property(line: &[u8]) -> Result<Option<ZnodeLine>, FileDefect> {
-    let line = line.strip_suffix(b"\n").unwrap_or(line);
-    let line = line.strip_suffix(b"\r").unwrap_or(line);
+    // A program that converts line ends a second time leaves two carriage returns.
+    let last = line.iter().rposition(|byte| !matches!(byte, b'\r' | b'\n'));
+    let line = &line[..last.map_or(0, |last| last + 1)];
     match line.trim_ascii_start().first() {
         Some(b'#') => return Ok(None),
         Some(b'-') => return Err(FileDefect::DeletesProperty),

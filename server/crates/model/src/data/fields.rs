@@ -10,6 +10,7 @@ use std::ops::Range;
 use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer as _};
 use serde_json::value::RawValue;
+use zooscope_protocol::text::padding::{text_without_padding, without_padding};
 
 use super::number::{Decimal, Operator, is_digits};
 
@@ -68,7 +69,7 @@ impl FieldPath {
         const MAX_FIELDS: usize = 100;
 
         let text = data.utf8_chunks().next().map_or("", |chunk| chunk.valid());
-        let mut objects = vec![(Vec::new(), text.trim_start_matches('\u{feff}'))];
+        let mut objects = vec![(Vec::new(), text_without_padding(text))];
         let mut paths = Vec::new();
 
         while let Some((parent, object)) = objects.pop() {
@@ -205,13 +206,6 @@ impl<'a, F: FnMut(&str, &'a str)> Visitor<'a> for Members<'_, F> {
         }
         Ok(())
     }
-}
-
-/// Returns the data without a byte order mark and white space at its start.
-pub(crate) fn without_padding(data: &[u8]) -> &[u8] {
-    data.strip_prefix("\u{feff}".as_bytes())
-        .unwrap_or(data)
-        .trim_ascii_start()
 }
 
 fn visit_members<'a>(

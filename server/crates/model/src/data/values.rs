@@ -3,9 +3,10 @@
 
 use std::borrow::Cow;
 
+use zooscope_protocol::text::padding::without_padding;
 use zooscope_protocol::tree::item_counts::UndecidedItems;
 
-use super::fields::{FieldPath, InvalidJson, without_padding};
+use super::fields::{FieldPath, InvalidJson};
 use super::messages::{Cut, Message};
 
 /// Why a question about an item has no answer.

@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
 use crate::text::escape::escape_invisible;
+use crate::text::padding::text_without_padding;
 
 /// The maximum number of edits that the diff searches for, because the search takes quadratic time.
 /// A text with more differences is shown as completely replaced.
@@ -308,7 +309,7 @@ impl Line<'_> {
 
 fn split_lines(text: &str) -> Vec<Line<'_>> {
     let is_single_line = !text.trim_end().contains('\n');
-    let content = text.trim_start_matches('\u{feff}').trim();
+    let content = text_without_padding(text).trim();
     let is_array = content.starts_with("[{") || content.starts_with('[') && content.ends_with(']');
 
     if is_single_line && (content.starts_with('{') || is_array) {
