@@ -10,7 +10,7 @@ endif
 
 PEERS := $(CARGO_TARGET_DIR)/peers/python
 ZOOKEEPER := $(CARGO_TARGET_DIR)/peers/zookeeper/3.9.6
-WITH_FRONTEND := ZOOSCOPE_FRONTEND=$(CARGO_TARGET_DIR)/frontend
+WITH_FRONTEND := ZOOSCOPE_FRONTEND="$(CARGO_TARGET_DIR)/frontend"
 
 .PHONY: help install demo demo-frontend demo-server check check-dependencies check-advisories check-workflow check-python frontend soak bench pictures snapshots
 .PHONY: test test-heavy test-actions test-problems test-browser test-ecosystem test-servers test-applications test-applications-short test-campaigns test-packages test-dist test-install test-all
@@ -66,10 +66,13 @@ test:
 	$(TEST) $(if $(HEAVY),,-- --skip heavy::)
 
 ## install: build the console, and put it into ~/.cargo/bin or PREFIX/bin
+INSTALL_ROOT = $(if $(filter ~/%,$(PREFIX)),$(subst ~/,$(HOME)/,$(PREFIX)),$(PREFIX))
 install:
+	@[ -z "$(PREFIX)" ] || { mkdir -p "$(INSTALL_ROOT)/bin" && [ -w "$(INSTALL_ROOT)/bin" ]; } \
+		|| { echo 'you cannot write to $(INSTALL_ROOT)/bin: choose another PREFIX, or leave it out' >&2; exit 1; }
 	.ci/install install
 	@echo "The first build takes about 30 minutes on 2 cores. This machine has $(CORES)."
-	MAKEFLAGS= cargo install --locked --force --path server/crates/main $(if $(PREFIX),--no-track --root "$(PREFIX:~/%=$(HOME)/%)")
+	MAKEFLAGS= cargo install --locked --force --path server/crates/main $(if $(PREFIX),--no-track --root "$(INSTALL_ROOT)")
 
 ## test-heavy: run the unit tests that need optimised code
 test-heavy:

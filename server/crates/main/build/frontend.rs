@@ -25,13 +25,14 @@ pub(crate) fn embed() -> Result<(), String> {
     let package = PathBuf::from(variable("CARGO_MANIFEST_DIR")?);
     let root = package.ancestors().nth(3).ok_or("no workspace")?;
     let out = PathBuf::from(variable("OUT_DIR")?);
+    let is_release = variable("PROFILE")? == "release";
 
     println!("cargo::rerun-if-env-changed={GIVEN_FRONTEND}");
     let folder = if let Some(given) = env::var_os(GIVEN_FRONTEND) {
         let folder = root.join(given);
         println!("cargo::rerun-if-changed={}", folder.display());
         finished(folder)?
-    } else if variable("PROFILE")? == "release" {
+    } else if is_release {
         check_tools()?;
         finished(build(root, &out.join("target"))?)?
     } else {
@@ -41,7 +42,11 @@ pub(crate) fn embed() -> Result<(), String> {
         folder
     };
 
-    let code = format!("#[derive(rust_embed::RustEmbed)] #[folder = {folder:?}] struct Frontend;");
+    // The bundler replaces the folder of a debug build, perhaps while the binary is compiled.
+    let code = format!(
+        "#[derive(rust_embed::RustEmbed)] #[folder = {folder:?}] #[allow_missing = {}] struct Frontend;",
+        !is_release
+    );
     fs::write(out.join("frontend.rs"), code).map_err(|error| format!("frontend.rs: {error}"))
 }
 
