@@ -8,8 +8,7 @@ mod names;
 mod one_line;
 mod timestamps;
 
-use std::time::{Duration, UNIX_EPOCH};
-
+use zooscope_protocol::Timestamp;
 pub use zooscope_protocol::text::diff::*;
 pub use zooscope_protocol::text::duration::{
     format_duration, format_duration_seconds, format_elapsed,
@@ -119,8 +118,7 @@ pub fn format_timestamp(epoch_millis: i64, offset_minutes: i64) -> String {
     let local = epoch_millis
         .saturating_add(offset_minutes * 60_000)
         .clamp(0, LAST_MILLIS_OF_9999);
-    let time = UNIX_EPOCH + Duration::from_millis(local.unsigned_abs());
-    humantime::format_rfc3339_millis(time)
+    Timestamp(local)
         .to_string()
         .replace('T', " ")
         .replace('Z', "")

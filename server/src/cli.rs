@@ -31,6 +31,7 @@ mod source;
 mod table;
 pub(crate) mod terminal;
 mod trees;
+mod typed_path;
 mod views;
 mod watch;
 mod znodes;
@@ -43,7 +44,6 @@ use clap::{Args, Subcommand};
 use zooscope_host::error_chain;
 use zooscope_host::signals;
 use zooscope_protocol::action::refusal::Reason;
-use zooscope_protocol::text::duration::parse_duration;
 use zooscope_protocol::{RefusalCode, Severity, ZnodePath};
 use zooscope_replay::{FindError, LoadError};
 
@@ -58,6 +58,7 @@ use self::incidents::IncidentFlags;
 use self::item_list::ItemsFlags;
 use self::items::{DeadLetterFlags, RequeueFlags};
 use self::lock_argument::LockArgument;
+use self::moment::Moment;
 use self::source::Source;
 use self::terminal::{Stream, one_line};
 use self::trees::{CopyFlags, DiffFlags, ExportFlags, ImportFlags};
@@ -184,7 +185,7 @@ pub(crate) enum ViewCommand {
     /// A family of locks, such as /locks/order-*, is one row.
     Locks {
         /// List the locks of the family with this pattern instead.
-        #[arg(long, value_name = "PATTERN", value_parser = ZnodePath::parse_openable)]
+        #[arg(long, value_name = "PATTERN", value_parser = ZnodePath::parse_typed)]
         family: Option<ZnodePath>,
         #[command(flatten)]
         flags: ViewFlags,
@@ -240,9 +241,9 @@ pub(crate) enum ViewCommand {
     History {
         #[command(flatten)]
         lock: LockFlags,
-        /// How far back, such as 30m or 2d. Default: 1h, or all of the files.
-        #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
-        since: Option<Duration>,
+        /// The start, in any form of --at, such as 30m or 03:12. Default: 1h, or all of the files.
+        #[arg(long, value_name = "TIME|ZXID", value_parser = Moment::parse, allow_hyphen_values = true)]
+        since: Option<Moment>,
     },
     /// Rank the locks by waiting, or explain why one is slow.
     ///
@@ -273,9 +274,9 @@ pub(crate) enum ViewCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct RankingFlags {
-    /// How far back, up to 14d. Default: 1h, or all of the files.
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
-    since: Option<Duration>,
+    /// The start, in any form of --at, up to 14d back. Default: 1h, or all of the files.
+    #[arg(long, value_name = "TIME|ZXID", value_parser = Moment::parse, allow_hyphen_values = true)]
+    since: Option<Moment>,
     /// The maximum number of rows in each list.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     limit: u32,
@@ -306,7 +307,7 @@ pub(crate) struct LockFlags {
 #[derive(Debug, Args)]
 pub(crate) struct DirectoryFlags {
     /// The path of the znode.
-    #[arg(value_parser = ZnodePath::parse_openable, default_value = "/")]
+    #[arg(value_parser = ZnodePath::parse_typed, default_value = "/")]
     path: ZnodePath,
     #[command(flatten)]
     flags: ViewFlags,
@@ -315,7 +316,7 @@ pub(crate) struct DirectoryFlags {
 #[derive(Debug, Args)]
 pub(crate) struct PathFlags {
     /// The path of the znode.
-    #[arg(value_parser = ZnodePath::parse_openable)]
+    #[arg(value_parser = ZnodePath::parse_typed)]
     path: ZnodePath,
     #[command(flatten)]
     flags: ViewFlags,

@@ -5,7 +5,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use chrono::{DateTime, Local};
 use zooscope_host::clock::Clock;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::text::moment::{self, ParseMomentError};
 
 pub use zooscope_host::clock::ticks;
 
@@ -24,11 +23,8 @@ pub fn ago(duration: Duration) -> Timestamp {
     Clock::new(now).ago(duration)
 }
 
-/// Parses a time from the command line, in the time zone of this machine. Values such as `5m` and
-/// `01:35` are resolved backwards from `now`.
-pub fn parse_moment(text: &str, now: Timestamp) -> Result<Timestamp, ParseMomentError> {
-    moment::parse_moment(text, now, |at| {
-        let time = DateTime::from_timestamp_millis(at.0).unwrap_or_default();
-        i64::from(time.with_timezone(&Local).offset().local_minus_utc() / 60)
-    })
+/// Returns how many minutes the time zone of this machine is ahead of UTC at a moment.
+pub fn utc_offset_minutes(at: Timestamp) -> i64 {
+    let time = DateTime::from_timestamp_millis(at.0).unwrap_or_default();
+    i64::from(time.with_timezone(&Local).offset().local_minus_utc() / 60)
 }

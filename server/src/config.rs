@@ -32,7 +32,7 @@ use zooscope_model::{Declarations, Thresholds};
 use zooscope_protocol::action::refusal::ClusterRefusal;
 use zooscope_protocol::api::link::LinkTemplate;
 use zooscope_protocol::text::duration;
-use zooscope_protocol::{AuthMode, Declaration, PathPattern};
+use zooscope_protocol::{AuthMode, Declaration, PathPattern, without_trailing_slash};
 
 use self::sources::Sources;
 use crate::access::policy::Policy;
@@ -186,7 +186,17 @@ fn read_secret(key: &str, path: &Path) -> Result<Secret, Error> {
     Secret::from_file(path).map_err(|why| Error::value(key, why))
 }
 
+/// Parses a pattern that says nothing about the znodes below a match. A slash at its end is
+/// refused, because people read it as the contents of a folder, and a rule would silently miss
+/// them.
 fn parse_pattern(key: &str, text: &str) -> Result<PathPattern, Error> {
+    let path = without_trailing_slash(text);
+    if path != text {
+        let why = format!(
+            "`{text}` has two meanings; write `{path}` for only that znode, or `{path}/**` to include all below it"
+        );
+        return invalid(key, why);
+    }
     PathPattern::parse(text).map_err(|error| Error::value(key, format!("`{text}`: {error}")))
 }
 
@@ -458,6 +468,22 @@ mod tests {
             merge(&Flags::default(), toml).unwrap().clusters[0].name,
             "a"
         );
+    }
+
+    #[test]
+    fn trailing_slash_is_ignored_unless_it_has_two_meanings() {
+        let typed = "[[mask]]\npath = '/a/'\n[[audit.mask]]\npath = '/b/'\n\
+             [[dead_letter]]\nqueue = '/q/'\nto = '/dead{path}/'\n\
+             [[recipe]]\nname = 'r'\nkind = 'queue'\npath = '/q/'\nclaims = '/c/'\n\
+             [[cluster]]\nname = 'c'\nzookeeper = 'h:1/x/'\nleave_out = ['/logs/']";
+        let clean = merge(&Flags::default(), &typed.replace("/'", "'")).unwrap();
+        assert_eq!(merge(&Flags::default(), typed), Ok(clean));
+
+        for table in ["policy", "metric"] {
+            let toml = format!("[[{table}]]\npath = '/app/'");
+            let error = merge(&Flags::default(), &toml).unwrap_err();
+            assert!(error.contains("or `/app/**`"), "{error}");
+        }
     }
 
     #[test]

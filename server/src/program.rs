@@ -3,6 +3,7 @@
 //! Exit codes: 0 success, 1 a failure at run time, 2 wrong usage or configuration, 3 for
 //! `problems --fail-on` and `diff`, and 4 if a command has left znodes out.
 
+use std::any::TypeId;
 use std::io::{BufRead as _, IsTerminal as _};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -11,6 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use clap::builder::{PathBufValueParser, TypedValueParser as _};
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use futures::future::LocalBoxFuture;
 use futures::{FutureExt as _, TryFutureExt as _};
@@ -24,7 +26,7 @@ use zooscope_demo::{ClientLog, Observer, Pace, zookeeper};
 use zooscope_host::secret::{PADDING_WARNING, Secret};
 use zooscope_host::temporary::TemporaryFolder;
 use zooscope_host::text::TextReader;
-use zooscope_host::{private, process, signals, socket_owner, storage};
+use zooscope_host::{desktop, private, process, signals, socket_owner, storage};
 use zooscope_protocol::api::cluster_settings::ClusterOrigin;
 use zooscope_protocol::{AuthMode, ZnodePath};
 use zooscope_replay::DirectoryListing;
@@ -242,7 +244,7 @@ pub fn main(build: BuildInfo) -> ExitCode {
     terminal::enable_colours();
 
     // Parsing exits the process with code 2 if a flag is wrong.
-    let cli = help::with_pages(Cli::command())
+    let cli = help::with_pages(with_home_folder(Cli::command()))
         .try_get_matches()
         .and_then(|matches| Cli::from_arg_matches(&matches))
         .unwrap_or_else(|stop| help::exit(&stop));
@@ -267,6 +269,19 @@ pub fn main(build: BuildInfo) -> ExitCode {
             ExitCode::from(exit_code)
         }
     }
+}
+
+/// Lets each argument that names a file begin with `~`. A shell does not expand it after `=`, and
+/// neither systemd nor Windows ever does.
+fn with_home_folder(command: clap::Command) -> clap::Command {
+    let expand = |argument: clap::Arg| {
+        if argument.get_value_parser().type_id() != TypeId::of::<PathBuf>() {
+            return argument;
+        }
+        let parser = PathBufValueParser::new();
+        argument.value_parser(parser.try_map(|path| desktop::resolve_path(&path, Path::new(""))))
+    };
+    command.mut_args(expand).mut_subcommands(with_home_folder)
 }
 
 fn run(command: Command) -> Result<(), Failure> {

@@ -3,6 +3,7 @@
 mod items;
 mod sessions;
 mod terminal;
+mod typed;
 mod watch;
 
 use harness::console::run_command_with_env;

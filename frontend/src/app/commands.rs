@@ -6,12 +6,10 @@ use zooscope_protocol::action::DeadLetter;
 use zooscope_protocol::finding::FixKind;
 use zooscope_protocol::history::problem::ProblemRow;
 use zooscope_protocol::stream::view::LockList;
-use zooscope_protocol::text::duration::parse_duration;
-use zooscope_protocol::{
-    Action, ActionKind, Lock, Member, Permission, Target, Timestamp, ZnodePath,
-};
+use zooscope_protocol::{Action, ActionKind, Lock, Member, Permission, Target, ZnodePath};
 
 use super::FrameDialogs;
+use super::time_bar::typed_moment;
 use crate::app::cluster_switch::route_in;
 use crate::components::copy_page_link;
 use crate::pages::tree::TreeDialog;
@@ -19,8 +17,8 @@ use crate::panels::problem::parts::{copy_report, incident_key, scope_page};
 use crate::panels::problem::subject::sole_subject;
 use crate::router::{Audience, Page, Place, Router};
 use crate::state::{
-    ClusterState, OpenProblems, Reviews, Rewind, Stream, Theme, Toasts, TransferDraft, ViewHandle,
-    expected_member, shows_files, use_view, views,
+    Clock, ClusterState, OpenProblems, Reviews, Rewind, Stream, Theme, Toasts, TransferDraft,
+    ViewHandle, expected_member, shows_files, use_view, views,
 };
 use crate::text;
 
@@ -51,8 +49,8 @@ pub(super) enum Command {
     Open(Page),
     /// Opens the Search page with this query.
     Search(String),
-    /// Rewinds the page by this many milliseconds.
-    Rewind(i64),
+    /// Rewinds the page to a typed time, which may count back from the moment of the command.
+    Rewind(String),
     GoLive,
     /// Copies the report of the problem with this key.
     CopyReport(String),
@@ -196,7 +194,7 @@ impl Commands {
         }
         offers.retain(|offer| matches(&offer.label, query));
 
-        offers.extend(rewind_offer(query));
+        offers.extend(rewind_offer(query, self.stream.clock));
         offers.extend(self.tree_offers(query));
         offers.extend(self.release_offers(query));
         offers.extend(self.problem_offers(query));
@@ -222,10 +220,10 @@ impl Commands {
                 let route = untrack(|| self.router.link(Page::Search));
                 self.router.navigate(route.with("q", &query));
             }
-            Command::Rewind(millis) => {
-                let present = untrack(|| self.stream.clock.present());
-                self.rewind
-                    .open(Timestamp(present.0.saturating_sub(millis).max(0)));
+            Command::Rewind(typed) => {
+                if let Ok(at) = untrack(|| typed_moment(&typed, self.stream.clock)) {
+                    self.rewind.open(at);
+                }
             }
             Command::GoLive => _ = self.rewind.leave(),
             Command::CopyReport(key) => copy_report(self.router, self.toasts, key),
@@ -293,7 +291,7 @@ impl Commands {
     /// else the root.
     fn tree_path(self, argument: &str) -> Option<ZnodePath> {
         match self.router.route()?.page {
-            _ if !argument.is_empty() => ZnodePath::parse(argument).ok(),
+            _ if !argument.is_empty() => ZnodePath::parse_typed(argument).ok(),
             Page::Tree(Some(path)) | Page::Lock(path) | Page::Queue(path) => {
                 ZnodePath::parse(&path).ok()
             }
@@ -393,17 +391,14 @@ fn topic_offers(audience: Audience, query: &str) -> Vec<Offer> {
         .collect()
 }
 
-fn rewind_offer(query: &str) -> Option<Offer> {
-    match argument(query, "rewind")? {
-        "" => Some(Offer::new("Rewind", Command::Rewind(0))),
-        duration => {
-            let millis = i64::try_from(parse_duration(duration).ok()?.as_millis()).ok()?;
-            Some(Offer::new(
-                format!("Rewind {duration}"),
-                Command::Rewind(millis),
-            ))
-        }
-    }
+fn rewind_offer(query: &str, clock: Clock) -> Option<Offer> {
+    let (label, typed) = match argument(query, "rewind")? {
+        "" => ("Rewind".to_owned(), "now"),
+        typed => (format!("Rewind {typed}"), typed),
+    };
+
+    untrack(|| typed_moment(typed, clock)).ok()?;
+    Some(Offer::new(label, Command::Rewind(typed.to_owned())))
 }
 
 /// Returns the rest of the query if its first word is `verb` or a prefix of `verb`.

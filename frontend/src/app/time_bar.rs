@@ -16,7 +16,8 @@ use crate::components::{
 use crate::format::escape_invisible;
 use crate::router::{Page, Router};
 use crate::state::{
-    Clock, ClusterState, OpenProblems, Rewind, Stream, shows_files, utc_offset_minutes,
+    Clock, ClusterState, OpenProblems, Rewind, Stream, browser_time_ms, shows_files,
+    utc_offset_minutes,
 };
 use crate::text;
 use crate::timeline::{Shape, TimeRange, all_waiters, frame, gap_sides, scale_top, thinned_shape};
@@ -164,7 +165,7 @@ fn time_bar() -> AnyView {
 fn time_entry(rewind: Rewind) -> AnyView {
     let clock = expect_context::<Stream>().clock;
     let typed = RwSignal::new(String::new());
-    let error = RwSignal::new(None::<&'static str>);
+    let error = RwSignal::new(None::<String>);
 
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
@@ -216,18 +217,19 @@ fn time_entry(rewind: Rewind) -> AnyView {
 }
 
 /// Parses the time that the user has typed. An error is a sentence to show to the user.
-fn typed_moment(typed: &str, clock: Clock) -> Result<Timestamp, &'static str> {
-    let now = clock.present();
-    let at = parse_moment(typed, now, utc_offset_minutes).map_err(|error| match error {
-        ParseMomentError::Ambiguous => text::AMBIGUOUS_UNIT,
-        ParseMomentError::Invalid => text::TIME_FORMATS,
+pub(super) fn typed_moment(typed: &str, clock: Clock) -> Result<Timestamp, String> {
+    let end = clock.present();
+    let now = Timestamp(browser_time_ms());
+    let at = parse_moment(typed, end, now, utc_offset_minutes).map_err(|error| match error {
+        ParseMomentError::Invalid => text::TIME_FORMATS.to_owned(),
+        error => text::as_sentence(&error.to_string()),
     })?;
 
     if clock.files().is_some_and(|files| !files.contains(at)) {
-        return Err("This time is not in the files.");
+        return Err("This time is not in the files.".to_owned());
     }
-    if at > now {
-        return Err("This time is in the future.");
+    if at > end {
+        return Err("This time is in the future.".to_owned());
     }
     Ok(at)
 }

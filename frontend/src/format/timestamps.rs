@@ -1,6 +1,6 @@
 //! Finds the UTC timestamps in messages of the server.
 
-use std::time::UNIX_EPOCH;
+use zooscope_protocol::Timestamp;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TextPart<'a> {
@@ -23,11 +23,10 @@ pub fn split_timestamps(sentence: &str) -> Vec<TextPart<'_>> {
     while let Some(index) = rest[from..].find(ZONE) {
         let end = from + index + ZONE.len();
         let start = end.checked_sub(EXAMPLE.len());
-        let timestamp = start
-            .and_then(|start| Some((start, parse_timestamp(rest.get(start..end - ZONE.len())?)?)));
+        let timestamp = start.and_then(|start| Some((start, rest.get(start..end)?.parse().ok()?)));
 
         match timestamp {
-            Some((start, millis)) => {
+            Some((start, Timestamp(millis))) => {
                 parts.extend([TextPart::Text(&rest[..start]), TextPart::Timestamp(millis)]);
                 rest = &rest[end..];
                 from = 0;
@@ -41,15 +40,8 @@ pub fn split_timestamps(sentence: &str) -> Vec<TextPart<'_>> {
     parts
 }
 
-fn parse_timestamp(text: &str) -> Option<i64> {
-    let time = humantime::parse_rfc3339_weak(text).ok()?;
-    i64::try_from(time.duration_since(UNIX_EPOCH).ok()?.as_millis()).ok()
-}
-
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::Timestamp;
-
     use super::*;
 
     #[test]

@@ -13,8 +13,8 @@ use crate::timeline::{LockMoment, TimeRange, WorstHold};
 pub const PAST_ACTIONS: &str =
     "Actions are disabled in the past. Press L to return to the present.";
 pub const NOTHING_RECORDED: &str = "The recording starts later.";
-pub const TIME_FORMATS: &str = "Enter a time such as 5m, 01:35 or 2026-01-31 01:35.";
-pub const AMBIGUOUS_UNIT: &str = "M could mean minutes or months. Write m, or months.";
+pub const TIME_FORMATS: &str =
+    "Enter a time such as 5m, 01:35, yesterday 01:35 or 2026-01-31 01:35.";
 pub const ITEMS_NOT_RECORDED: &str = "An item is recorded when it leaves. See “Left recently”.";
 pub const CLIENTS_RECORDED: &str = "Client addresses are recorded once a minute.";
 pub const CHART_KEYS: &str =

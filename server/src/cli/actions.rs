@@ -66,6 +66,13 @@ pub(crate) struct ActionFlags {
     pub(super) connection: ConnectionFlags,
 }
 
+impl ActionFlags {
+    /// Returns whether the plan is executed without a question or a confirmation text.
+    pub(super) fn is_unchecked(&self) -> bool {
+        self.yes && self.confirm.is_none() && !self.dry_run
+    }
+}
+
 /// The state in which an accepted request to execute a plan has ended.
 enum Execution {
     /// Nothing was executed, because a second person must approve the plan.

@@ -1,7 +1,8 @@
 //! Sends requests to a running console, or to a read-only one inside this process.
 
 use std::marker::PhantomData;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
@@ -18,8 +19,8 @@ use serde_json::Value;
 use tower::ServiceExt as _;
 use zooscope_cluster::Files;
 use zooscope_host::secret::{PADDING_WARNING, Secret};
-use zooscope_host::shell_word;
 use zooscope_host::temporary::TemporaryFolder;
+use zooscope_host::{desktop, shell_word};
 use zooscope_protocol::api::command::{self, Command, Method, UploadExport};
 use zooscope_protocol::api::request::{self, ClustersRequest, Download};
 use zooscope_protocol::api::{
@@ -27,6 +28,7 @@ use zooscope_protocol::api::{
 };
 use zooscope_protocol::cluster::files::FilesInfo;
 use zooscope_protocol::{ClusterStatus, Role, Timestamp, ZnodePath};
+use zooscope_replay::DataDirectory;
 
 use super::source::{FilesMoment, Source};
 use super::{Failure, one_line};
@@ -126,6 +128,8 @@ pub(super) struct Client {
     freshness: Mutex<Option<Freshness>>,
     /// The description of the files, if the cluster shows a data directory instead of live servers.
     pub(super) files: Option<FilesInfo>,
+    /// The files, if this process has loaded them itself.
+    pub(super) directory: Option<Arc<DataDirectory>>,
     /// The moment of the first answer from files since the last call of [`Self::take_source`].
     moment: Mutex<Option<FilesMoment>>,
 }
@@ -219,7 +223,7 @@ impl Client {
                 .flat_map(|all| all.split(';'))
                 .map(str::to_owned)
                 .collect();
-            source.config = variable("ZOOSCOPE_CONFIG").map(PathBuf::from);
+            source.config = path_variable("ZOOSCOPE_CONFIG");
         }
 
         flags.login.check(source.zookeeper.len())?;
@@ -265,6 +269,7 @@ impl Client {
             transport,
             freshness: Mutex::default(),
             files: None,
+            directory: None,
             moment: Mutex::default(),
         };
 
@@ -334,7 +339,12 @@ impl Client {
             );
         }
 
-        Self::start_console(config, Some(files), crate::open::CLUSTER, None).await
+        let directory = Some(Arc::clone(&files.directory));
+        let client = Self::start_console(config, Some(files), crate::open::CLUSTER, None).await?;
+        Ok(Self {
+            directory,
+            ..client
+        })
     }
 
     async fn start_console(
@@ -656,10 +666,15 @@ impl Transport {
     }
 }
 
+fn path_variable(name: &str) -> Option<PathBuf> {
+    let path = PathBuf::from(std::env::var_os(name).filter(|path| !path.is_empty())?);
+    Some(desktop::resolve_path(&path, Path::new("")).unwrap_or(path))
+}
+
 fn configured_data_dir() -> Option<PathBuf> {
     let flags = config::Flags {
-        data_dir: std::env::var_os("ZOOSCOPE_DATA_DIR").map(PathBuf::from),
-        config: std::env::var_os("ZOOSCOPE_CONFIG").map(PathBuf::from),
+        data_dir: path_variable("ZOOSCOPE_DATA_DIR"),
+        config: path_variable("ZOOSCOPE_CONFIG"),
         ..config::Flags::default()
     };
     Config::load_data_dir(&flags).ok()

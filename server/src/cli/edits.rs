@@ -19,6 +19,7 @@ use super::actions::{
 };
 use super::completeness::CompletenessFlag;
 use super::item_jobs::SelectionFlags;
+use super::typed_path::TypedPath;
 use super::{Failure, one_line};
 
 const STANDARD_INPUT: &str = "-";
@@ -26,8 +27,8 @@ const STANDARD_INPUT: &str = "-";
 #[derive(Debug, Args)]
 pub(crate) struct CreateFlags {
     /// The path of the new znode.
-    #[arg(value_parser = ZnodePath::parse_openable)]
-    path: ZnodePath,
+    #[arg(value_parser = TypedPath::parse)]
+    path: TypedPath,
     #[command(flatten)]
     data: DataFlags,
     #[command(flatten)]
@@ -40,7 +41,7 @@ pub(crate) struct CreateFlags {
 #[command(mut_arg("data", |data| data.required_unless_present("file")))]
 pub(crate) struct SetFlags {
     /// The path of the znode.
-    #[arg(value_parser = ZnodePath::parse_openable)]
+    #[arg(value_parser = ZnodePath::parse_typed)]
     path: ZnodePath,
     #[command(flatten)]
     data: DataFlags,
@@ -54,8 +55,8 @@ pub(crate) struct SetFlags {
 #[derive(Debug, Args)]
 pub(crate) struct RemoveFlags {
     /// The path of the znode, or with --where or --all of the queue.
-    #[arg(value_parser = ZnodePath::parse_openable)]
-    path: ZnodePath,
+    #[arg(value_parser = TypedPath::parse)]
+    path: TypedPath,
     /// Also delete everything below it.
     #[arg(long, short, conflicts_with_all = ["filter", "all"])]
     recursive: bool,
@@ -97,8 +98,17 @@ struct ModeFlags {
 }
 
 pub(super) async fn create(flags: &CreateFlags) -> Result<(), Failure> {
+    // To ZooKeeper, `/queue/` means a child whose name is only the number, not `/queue0000000001`.
+    let TypedPath { path, has_slash } = &flags.path;
+    if *has_slash && flags.mode.sequential {
+        return Err(Failure::usage(format!(
+            "--sequential needs a name after the last slash, as in `{}/item-`",
+            one_line(path.as_str())
+        )));
+    }
+
     let action = Action::Create(Create {
-        path: flags.path.clone(),
+        path: path.clone(),
         data: flags.data.read()?,
         mode: flags.mode.chosen(),
     });
@@ -132,7 +142,12 @@ pub(super) async fn set(flags: &SetFlags) -> Result<(), Failure> {
 }
 
 pub(super) async fn remove(flags: &RemoveFlags) -> Result<(), Failure> {
-    let job = flags.selection.job(&flags.path, None, None)?;
+    let path = &flags.path.path;
+    if flags.recursive {
+        flags.path.check_deletion(&flags.action)?;
+    }
+
+    let job = flags.selection.job(path, None, None)?;
     let client = connect_for_action(&flags.action, None).await?;
     if let Some(job) = job {
         let action = JobAction::Delete {};
@@ -141,7 +156,7 @@ pub(super) async fn remove(flags: &RemoveFlags) -> Result<(), Failure> {
             .await;
     }
 
-    let node = read_live_node(&client, &flags.path).await?;
+    let node = read_live_node(&client, path).await?;
 
     // A znode without children always uses `delete`, because only that action accepts a queue item
     // or a znode that the console cannot read.

@@ -28,7 +28,7 @@ pub(super) struct FilesFlags {
     pub(super) from: Vec<PathBuf>,
     /// A moment in the files, such as 5m (before their end), 01:35 (local time),
     /// 2026-01-31T03:12:00Z or 0x1a4. Default: their last reliable moment.
-    #[arg(long, value_name = "TIME|ZXID", value_parser = Moment::parse)]
+    #[arg(long, value_name = "TIME|ZXID", value_parser = Moment::parse, allow_hyphen_values = true)]
     pub(super) at: Option<Moment>,
 }
 
@@ -233,7 +233,7 @@ fn end_of(listing: &DirectoryListing, outline: &Outline<'_>) -> Result<LogMoment
 
 /// Returns the position of a moment in the files. Returns `None` for a moment after their end,
 /// because the files do not show whether anything changed in between.
-fn locate(directory: &DataDirectory, moment: replay::Moment) -> Option<Position> {
+pub(super) fn locate(directory: &DataDirectory, moment: replay::Moment) -> Option<Position> {
     let last = directory.summary().last;
     let is_covered = match moment {
         replay::Moment::End => return Some(directory.last_good()),

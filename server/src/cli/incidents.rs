@@ -8,6 +8,7 @@ use zooscope_protocol::api::request::ProblemsRequest;
 use zooscope_protocol::history::MuteRequest;
 use zooscope_protocol::history::problem::{ProblemRow, ProblemState};
 use zooscope_protocol::text::duration::parse_duration;
+use zooscope_protocol::without_trailing_slash;
 
 use super::client::{Client, ConnectionFlags, hide_direct_flags};
 use super::terminal::visible_json;
@@ -101,7 +102,8 @@ fn select<'a>(problems: &'a [ProblemRow], name: &str) -> Result<&'a ProblemRow, 
             .locks()
             .into_iter()
             .chain(problem.finding.about.path());
-        problem.key.as_str() == name || paths.any(|path| path.as_str() == name)
+        problem.key.as_str() == name
+            || paths.any(|path| path.as_str() == without_trailing_slash(name))
     };
     let is_current = |problem: &&ProblemRow| {
         problem.state == ProblemState::Open || problem.muted_until.is_some()

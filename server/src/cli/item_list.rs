@@ -19,7 +19,7 @@ use super::{Failure, ViewFlags, one_line};
 #[derive(Debug, Args)]
 pub(crate) struct ItemsFlags {
     /// The path of the queue, or of its dead letters.
-    #[arg(value_parser = ZnodePath::parse_openable)]
+    #[arg(value_parser = ZnodePath::parse_typed)]
     queue: ZnodePath,
     /// Words, `older:1h`, `newer:5m`, `priority:10`, `attempts:3`, and fields of JSON such as
     /// `tenant=acme`, `type!=sync` or `args.size>100`. An item must match all of them.

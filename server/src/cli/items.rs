@@ -6,11 +6,12 @@ use std::num::NonZeroU32;
 
 use clap::Args;
 use zooscope_protocol::action::job::JobAction;
-use zooscope_protocol::action::{DeadLetter, ItemState, RequeuePlace, ReturnPosition};
+use zooscope_protocol::action::{DeadLetter, Due, ItemState, RequeuePlace, ReturnPosition};
 use zooscope_protocol::api::QueueBody;
 use zooscope_protocol::api::request::{ProblemsRequest, QueueItemsRequest, QueueRequest};
 use zooscope_protocol::finding::FixKind;
 use zooscope_protocol::text::escape::quote_for_shell;
+use zooscope_protocol::text::moment::{ParseMomentError, parse_dated_moment};
 use zooscope_protocol::{Action, FindingCode, QueueKind, RefusalCode, Target, ZnodePath};
 
 use super::actions::{ActionFlags, connect_for_action, execute_action, read_live_node, target_of};
@@ -19,6 +20,7 @@ use super::completeness::CompletenessFlag;
 use super::item_jobs::{ItemJob, SelectionFlags, parse_count};
 use super::terminal::note_unwrapped;
 use super::{Failure, one_line};
+use crate::clock;
 
 const MAX_CANDIDATES: u32 = 10;
 const DEAD_LETTER_PLACE: &str = "--to: a dead letter can only go to the end (not_allowed)";
@@ -27,11 +29,11 @@ const DEAD_LETTER_PLACE: &str = "--to: a dead letter can only go to the end (not
 pub(crate) struct RequeueFlags {
     /// The znode of an item, or a queue. Without a selection, a queue stands for the item that its
     /// problem names.
-    #[arg(value_parser = ZnodePath::parse_openable)]
+    #[arg(value_parser = ZnodePath::parse_typed)]
     path: ZnodePath,
     /// The place: old, end, front, priority=N, now, or a time. By default old for a single taken
     /// item, and otherwise end. With a selection, old selects only the taken items.
-    #[arg(long, value_name = "PLACE")]
+    #[arg(long, value_name = "PLACE", value_parser = parse_place)]
     to: Option<RequeuePlace>,
     /// Take an item from a consumer that may still be running. It may then be processed twice.
     #[arg(long)]
@@ -51,7 +53,7 @@ pub(crate) struct RequeueFlags {
 pub(crate) struct DeadLetterFlags {
     /// The znode of an item, or a queue. Without a selection, a queue stands for the item that its
     /// problem names.
-    #[arg(value_parser = ZnodePath::parse_openable)]
+    #[arg(value_parser = ZnodePath::parse_typed)]
     path: ZnodePath,
     /// Select the N items that consumers would take last, or with --where the last N that match.
     #[arg(long, value_name = "N", value_parser = parse_count, conflicts_with = "all")]
@@ -62,6 +64,15 @@ pub(crate) struct DeadLetterFlags {
     completeness: CompletenessFlag,
     #[command(flatten)]
     action: ActionFlags,
+}
+
+/// Parses a place. Unlike in the API, its time may be local.
+fn parse_place(text: &str) -> Result<RequeuePlace, String> {
+    match parse_dated_moment(text, Some(clock::utc_offset_minutes)) {
+        Ok(time) => Ok(RequeuePlace::Due(Due::At(time))),
+        Err(ParseMomentError::Invalid) => text.parse().map_err(str::to_owned),
+        Err(error) => Err(error.to_string()),
+    }
 }
 
 pub(super) async fn requeue(flags: &RequeueFlags) -> Result<(), Failure> {

@@ -21,7 +21,7 @@ impl LockArgument {
             return Ok(Self::Name(text.to_owned()));
         }
 
-        let path = ZnodePath::parse_openable(text).map_err(|error| error.to_string())?;
+        let path = ZnodePath::parse_typed(text).map_err(|error| error.to_string())?;
         Ok(Self::Path(path))
     }
 

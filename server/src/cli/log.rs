@@ -21,7 +21,7 @@ use crate::access::Visibility;
 #[derive(Debug, Args)]
 pub(crate) struct LogFlags {
     /// Only changes of this znode and below it.
-    #[arg(value_parser = ZnodePath::parse_openable)]
+    #[arg(value_parser = ZnodePath::parse_typed)]
     path: Option<ZnodePath>,
     /// A data directory of ZooKeeper. Repeat it for a separate `dataLogDir`, or for several
     /// servers.
@@ -34,10 +34,10 @@ pub(crate) struct LogFlags {
     #[arg(long, value_delimiter = ',')]
     kind: Vec<Kind>,
     /// The first moment: a zxid such as 0x1a, a time, or a duration before the end of the files.
-    #[arg(long, value_name = "TIME|ZXID", value_parser = Moment::parse)]
+    #[arg(long, value_name = "TIME|ZXID", value_parser = Moment::parse, allow_hyphen_values = true)]
     since: Option<Moment>,
     /// The last moment, in the same forms.
-    #[arg(long, value_name = "TIME|ZXID", value_parser = Moment::parse)]
+    #[arg(long, value_name = "TIME|ZXID", value_parser = Moment::parse, allow_hyphen_values = true)]
     until: Option<Moment>,
     /// Also print the written data, and the ACLs of new znodes.
     #[arg(long)]
@@ -56,7 +56,7 @@ pub(crate) struct LogFlags {
     depth: Option<u8>,
     /// Find the last deletion of this znode, and print the command that exports it as it was
     /// before.
-    #[arg(long, value_name = "PATH", value_parser = ZnodePath::parse_openable)]
+    #[arg(long, value_name = "PATH", value_parser = ZnodePath::parse_typed)]
     #[arg(conflicts_with_all = ["path", "session", "kind", "since", "data", "hashes", "sum"])]
     deletion: Option<ZnodePath>,
     /// Leave out the znodes and data that this configuration hides from viewers, in any of its

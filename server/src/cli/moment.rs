@@ -1,6 +1,6 @@
 //! A time or a zxid on the command line.
 
-use zooscope_protocol::text::moment::ParseMomentError;
+use zooscope_protocol::text::moment::{ParseMomentError, parse_moment};
 use zooscope_protocol::{Timestamp, Zxid};
 
 use super::Failure;
@@ -29,17 +29,25 @@ impl Moment {
             return Ok(Self::Zxid(Zxid(zxid)));
         }
 
-        match clock::parse_moment(text, clock::now()) {
-            Ok(_) => Ok(Self::Time(TypedTime(text.to_owned()))),
-            Err(error @ ParseMomentError::Ambiguous) => Err(error.to_string()),
-            Err(error) => Err(format!("{error}, and a zxid like 0x1a4")),
+        let time = TypedTime(text.to_owned());
+        match time.parse(clock::now()) {
+            Ok(_) => Ok(Self::Time(time)),
+            Err(error @ ParseMomentError::Invalid) => {
+                Err(format!("{error}, and a zxid like 0x1a4"))
+            }
+            Err(error) => Err(error.to_string()),
         }
     }
 }
 
 impl TypedTime {
-    pub(super) fn resolve(&self, now: Timestamp) -> Result<Timestamp, Failure> {
-        clock::parse_moment(&self.0, now).map_err(|error| Failure::usage(error.to_string()))
+    pub(super) fn resolve(&self, end: Timestamp) -> Result<Timestamp, Failure> {
+        self.parse(end)
+            .map_err(|error| Failure::usage(error.to_string()))
+    }
+
+    fn parse(&self, end: Timestamp) -> Result<Timestamp, ParseMomentError> {
+        parse_moment(&self.0, end, clock::now(), clock::utc_offset_minutes)
     }
 }
 

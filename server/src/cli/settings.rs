@@ -23,7 +23,7 @@ pub(crate) struct SettingsFlags {
     #[arg(default_value = "list")]
     action: Action,
     /// A path, or a pattern such as '/locks/order-*'.
-    #[arg(required_if_eq_any([("action", "set"), ("action", "remove")]))]
+    #[arg(value_parser = ZnodePath::parse_typed, required_if_eq_any([("action", "set"), ("action", "remove")]))]
     path: Option<ZnodePath>,
     #[command(flatten)]
     fields: Fields,

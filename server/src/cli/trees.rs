@@ -24,6 +24,7 @@ use super::moment::Moment;
 use super::plans::{difference_line, summary};
 use super::source::Source;
 use super::terminal::{Stream, wrap};
+use super::typed_path::TypedPath;
 use super::{Failure, folder, one_line, print};
 use crate::compare::MAX_DEFAULT_ACLS;
 use crate::tree_file::{MAX_FILE_BYTES, Trailer};
@@ -34,7 +35,7 @@ const MAX_DETAILED_ZNODES: u64 = 100;
 #[derive(Debug, Args)]
 pub(crate) struct ExportFlags {
     /// The top znode.
-    #[arg(value_parser = ZnodePath::parse_openable)]
+    #[arg(value_parser = ZnodePath::parse_typed)]
     path: ZnodePath,
     /// The file to write. Default: the standard output.
     #[arg(long, short, value_name = "FILE")]
@@ -54,10 +55,10 @@ pub(crate) struct ExportFlags {
 #[command(allow_missing_positional = true)]
 pub(crate) struct DiffFlags {
     /// The top znode of the source. With --from, the default is the path of the target.
-    #[arg(value_parser = ZnodePath::parse_openable, required_unless_present_any = ["file", "from"])]
+    #[arg(value_parser = ZnodePath::parse_typed, required_unless_present_any = ["file", "from"])]
     source: Option<ZnodePath>,
     /// The top znode of the target.
-    #[arg(value_parser = ZnodePath::parse_openable)]
+    #[arg(value_parser = ZnodePath::parse_typed)]
     target: ZnodePath,
     /// The cluster of the source. Default: that of the target.
     #[arg(long, value_name = "NAME", conflicts_with = "from")]
@@ -76,7 +77,7 @@ pub(crate) struct DiffFlags {
     #[command(flatten)]
     files: FilesFlags,
     /// Use this moment in the files as the target. 0s is their end.
-    #[arg(long, value_name = "TIME|ZXID", value_parser = Moment::parse, requires = "from", conflicts_with = "file")]
+    #[arg(long, value_name = "TIME|ZXID", value_parser = Moment::parse, allow_hyphen_values = true, requires = "from", conflicts_with = "file")]
     target_at: Option<Moment>,
     #[command(flatten)]
     connection: ConnectionFlags,
@@ -88,8 +89,8 @@ pub(crate) struct ImportFlags {
     file: PathBuf,
     /// The new path of its top znode. Default: its path in the file, or the name of the folder
     /// below the root.
-    #[arg(value_parser = ZnodePath::parse_openable)]
-    target: Option<ZnodePath>,
+    #[arg(value_parser = TypedPath::parse)]
+    target: Option<TypedPath>,
     #[command(flatten)]
     folder: FolderFlag,
     #[command(flatten)]
@@ -99,11 +100,11 @@ pub(crate) struct ImportFlags {
 #[derive(Debug, Args)]
 pub(crate) struct CopyFlags {
     /// The top znode of the source.
-    #[arg(value_parser = ZnodePath::parse_openable)]
-    source: ZnodePath,
+    #[arg(value_parser = TypedPath::parse)]
+    source: TypedPath,
     /// Its new path.
-    #[arg(value_parser = ZnodePath::parse_openable)]
-    target: ZnodePath,
+    #[arg(value_parser = TypedPath::parse)]
+    target: TypedPath,
     /// The cluster of the source. Default: that of the target.
     #[arg(long, value_name = "NAME")]
     source_cluster: Option<String>,
@@ -461,13 +462,14 @@ async fn with_source<T>(
 }
 
 pub(super) async fn import(flags: &ImportFlags) -> Result<(), Failure> {
+    let target = flags.target.as_ref();
+    let target = target.map(|it| flags.transfer.target(it)).transpose()?;
+
     let client = connect_for_action(&flags.transfer.action, None).await?;
     let Upload { id, path, .. } = upload(&client, &flags.file, flags.folder).await?;
 
     let from = TreeSource::Upload { upload: id };
-    let transfer = flags
-        .transfer
-        .request(from, flags.target.clone().unwrap_or(path));
+    let transfer = flags.transfer.request(from, target.unwrap_or(path));
     let request = PlanRequest::Action(Action::Import(transfer));
 
     execute(
@@ -480,14 +482,19 @@ pub(super) async fn import(flags: &ImportFlags) -> Result<(), Failure> {
 }
 
 pub(super) async fn copy(flags: &CopyFlags) -> Result<(), Failure> {
+    let target = flags.transfer.target(&flags.target)?;
+    if flags.is_move {
+        flags.source.check_deletion(&flags.transfer.action)?;
+    }
+
     let source_cluster = flags.source_cluster.as_deref();
     let client = connect_for_action(&flags.transfer.action, source_cluster).await?;
 
     let from = TreeSource::Subtree {
         cluster: flags.source_cluster.clone(),
-        path: flags.source.clone(),
+        path: flags.source.path.clone(),
     };
-    let transfer = flags.transfer.request(from, flags.target.clone());
+    let transfer = flags.transfer.request(from, target);
     let action = if flags.is_move {
         Action::Move(transfer)
     } else {
@@ -544,6 +551,13 @@ async fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {
 }
 
 impl TransferFlags {
+    fn target(&self, typed: &TypedPath) -> Result<ZnodePath, Failure> {
+        if self.delete_surplus {
+            typed.check_deletion(&self.action)?;
+        }
+        Ok(typed.path.clone())
+    }
+
     fn request(&self, from: TreeSource, to: ZnodePath) -> Transfer {
         Transfer {
             from,

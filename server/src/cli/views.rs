@@ -1,7 +1,6 @@
 //! The output of the reading commands.
 
 use std::io::IsTerminal as _;
-use std::time::Duration;
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -27,7 +26,7 @@ use zooscope_protocol::{
 };
 
 use super::client::{Client, Json};
-use super::files::FilesFlags;
+use super::files::{FilesFlags, locate};
 use super::moment::Moment;
 use super::table::{cell, table};
 use super::terminal::{Stream, Tone};
@@ -172,7 +171,7 @@ pub(super) async fn render(
             };
             let request = ContentionProfileRequest {
                 path,
-                from: Some(history_start(client, flags.since)),
+                from: Some(history_start(client, flags.since.as_ref())?),
                 limit: Some(flags.limit),
                 ..ContentionProfileRequest::default()
             };
@@ -187,7 +186,7 @@ pub(super) async fn render(
             };
             let request = BacklogProfileRequest {
                 path,
-                from: Some(history_start(client, flags.since)),
+                from: Some(history_start(client, flags.since.as_ref())?),
                 limit: Some(flags.limit),
                 ..BacklogProfileRequest::default()
             };
@@ -198,7 +197,7 @@ pub(super) async fn render(
         ViewCommand::History { lock, since } => {
             let request = LockTimelineRequest {
                 path: lock.path.resolve(client).await?.clone(),
-                from: Some(history_start(client, *since)),
+                from: Some(history_start(client, since.as_ref())?),
                 to: None,
                 limit: Some(View::MAX_ROWS),
             };
@@ -311,25 +310,42 @@ fn recorded_time(client: &Client, flags: &FilesFlags) -> Result<Option<Timestamp
         return Ok(None);
     }
 
-    match &flags.at {
-        None => Ok(None),
-        Some(Moment::Time(time)) => time.resolve(client.now()).map(Some),
-        Some(Moment::Zxid(_)) => Err(Failure::usage(
-            "--at: a zxid needs a data directory; add --from DIR, or give a time",
-        )),
-    }
+    let time = flags.at.as_ref().map(|at| time_of(client, "--at", at));
+    time.transpose()
 }
 
-fn history_start(client: &Client, since: Option<Duration>) -> Timestamp {
+fn history_start(client: &Client, since: Option<&Moment>) -> Result<Timestamp, Failure> {
     let now = client.now();
-    let millis = match (since, client.files) {
-        (Some(since), _) => since.as_millis().try_into().unwrap_or(i64::MAX),
+    let start = match (since, client.files) {
+        (Some(since), _) => time_of(client, "--since", since)?,
         // The range is at least 1 ms long, because the console refuses an empty one.
-        (None, Some(files)) => now.0.saturating_sub(files.from.0).max(1),
-        (None, None) => DEFAULT_HISTORY_MS,
+        (None, Some(files)) => files.from.min(Timestamp(now.0.saturating_sub(1))),
+        (None, None) => Timestamp(now.0.saturating_sub(DEFAULT_HISTORY_MS)),
     };
 
-    Timestamp(now.0.saturating_sub(millis).max(0))
+    if start > now {
+        return Err(Failure::usage(format!(
+            "--since: {start:#} is after the end of the period, {now:#}"
+        )));
+    }
+    Ok(start.max(Timestamp(0)))
+}
+
+/// Returns the time of the moment that a flag names.
+fn time_of(client: &Client, flag: &str, moment: &Moment) -> Result<Timestamp, Failure> {
+    match (moment, &client.directory) {
+        (Moment::Time(time), _) => time.resolve(client.now()),
+        (Moment::Zxid(zxid), Some(directory)) => {
+            let position = locate(directory, zooscope_replay::Moment::Zxid(*zxid));
+            let time = position.map(|position| directory.step(position).time);
+            time.ok_or_else(|| {
+                Failure::usage(format!("{flag}: the files don't have zxid {:#x}", zxid.0))
+            })
+        }
+        (Moment::Zxid(_), None) => Err(Failure::usage(format!(
+            "{flag}: a zxid needs a data directory; add --from DIR, or give a time such as 30m or 03:12"
+        ))),
+    }
 }
 
 /// Prepares the data of a znode for the standard output. A pipe gets it unchanged, and a terminal

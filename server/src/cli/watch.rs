@@ -38,7 +38,7 @@ const RESTART_SENTENCE: &str =
 #[derive(Debug, Args)]
 pub(crate) struct WatchFlags {
     /// The top of the subtree. It need not exist yet.
-    #[arg(value_parser = ZnodePath::parse_openable, default_value = "/")]
+    #[arg(value_parser = ZnodePath::parse_typed, default_value = "/")]
     path: ZnodePath,
     /// Print each event as the JSON of the API on one line, with the additional key `sentence`.
     #[arg(long)]

@@ -7,8 +7,8 @@ use std::time::Duration;
 use ipnet::IpNet;
 use serde::Deserialize;
 use zooscope_host::secret::read_private_file;
-use zooscope_protocol::Timestamp;
 use zooscope_protocol::access::auth::{AuthMode, Role};
+use zooscope_protocol::text::moment::{ParseMomentError, parse_dated_moment};
 
 use super::sources::{line_of, without_value};
 use super::{Error, invalid, parse_duration, read_secret};
@@ -270,9 +270,13 @@ fn parse_tokens(tables: Vec<TokenTable>) -> Result<BTreeMap<[u8; 32], Token>, Er
             error("`sha256` must have 64 hexadecimal digits: printf %s TOKEN | sha256sum")
         })?;
 
-        let expires: Timestamp = expires
-            .parse()
-            .map_err(|_| error("`expires` must be a time, such as 2026-12-31T00:00:00Z"))?;
+        let expires = parse_dated_moment(&expires, Some(clock::utc_offset_minutes));
+        let expires = expires.map_err(|why| match why {
+            ParseMomentError::Invalid => {
+                error("`expires` must have a date, as in 2026-12-31 or 2026-12-31T18:00:00Z")
+            }
+            why => error(&format!("`expires`: {why}")),
+        })?;
         if clock::now().millis_until(expires) > MAX_TOKEN_DAYS * 86_400_000 {
             return Err(error("`expires` must be at most 90 days from now"));
         }

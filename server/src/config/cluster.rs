@@ -21,7 +21,7 @@ use zooscope_host::secret::Secret;
 use zooscope_model::{Declarations, LeaveOut, Thresholds};
 use zooscope_protocol::api::cluster_settings::ClusterOrigin;
 use zooscope_protocol::fact::gap::GapCause;
-use zooscope_protocol::{Colour, Environment};
+use zooscope_protocol::{Colour, Environment, without_trailing_slash};
 
 use self::kubernetes::{KubernetesTable, parse_directories};
 use super::limits::check_range;
@@ -415,7 +415,8 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
         return invalid(format!("{key}.environment"), "must have 1 to 32 characters");
     }
 
-    let leave_out = LeaveOut::parse(&table.leave_out)
+    let patterns = table.leave_out.iter().map(|it| without_trailing_slash(it));
+    let leave_out = LeaveOut::parse(&patterns.collect::<Vec<_>>())
         .map_err(|error| Error::value(format!("{key}.leave_out"), error.to_string()))?;
 
     let has_proxy = connect.proxy().is_some();

@@ -1,7 +1,7 @@
 //! Reads `[[dead_letter]]`: the directories for the dead letters of queues.
 
 use serde::Deserialize;
-use zooscope_protocol::{PathPattern, ZnodePath};
+use zooscope_protocol::{PathPattern, ZnodePath, without_trailing_slash};
 
 use super::{Error, invalid, parse_pattern};
 
@@ -30,7 +30,8 @@ impl DeadLetters {
         }
 
         let parse = |DeadLetterTable { queue, to }| {
-            let pattern = parse_pattern("dead_letter.queue", &queue)?;
+            let pattern = parse_pattern("dead_letter.queue", without_trailing_slash(&queue))?;
+            let to = without_trailing_slash(&to).to_owned();
             let sample = ZnodePath::parse("/a/b")
                 .ok()
                 .and_then(|sample| expand(&to, &sample));

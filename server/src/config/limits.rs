@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use serde::Deserialize;
 use zooscope_model::{SeverityLevels, Thresholds};
-use zooscope_protocol::PathPattern;
+use zooscope_protocol::{PathPattern, without_trailing_slash};
 
 use super::{Error, invalid, parse_pattern};
 
@@ -265,7 +265,7 @@ impl AuditTable {
         let masks = self
             .mask
             .iter()
-            .map(|mask| parse_pattern("audit.mask.path", &mask.path));
+            .map(|mask| parse_pattern("audit.mask.path", without_trailing_slash(&mask.path)));
         let masks = masks
             .map(|pattern| pattern.map(PathPattern::with_descendants))
             .collect::<Result<_, _>>()?;

@@ -189,11 +189,16 @@ impl Listen {
 }
 
 fn parse_address(key: &str, text: &str) -> Result<SocketAddr, Error> {
-    text.parse().or_else(|_| {
-        invalid(
-            key,
-            format!("`{text}` is not valid; write IP:PORT, such as 127.0.0.1:9180"),
-        )
+    let address = match text.trim().split_once(':') {
+        Some((host, port)) if host.eq_ignore_ascii_case("localhost") => format!("127.0.0.1:{port}"),
+        _ => text.trim().to_owned(),
+    };
+
+    address.parse().or_else(|_| {
+        let why = format!(
+            "`{text}` is not an IP address with a port; write 127.0.0.1:9180 for this machine, or 0.0.0.0:9180 for all networks"
+        );
+        invalid(key, why)
     })
 }
 

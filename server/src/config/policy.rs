@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use strum::IntoEnumIterator as _;
 use zooscope_protocol::access::auth::{AuthMode, Role};
+use zooscope_protocol::without_trailing_slash;
 use zooscope_protocol::zookeeper::path_pattern::glob_matches;
 
 use super::{Cluster, Error, invalid, parse_duration, parse_pattern};
@@ -59,7 +60,7 @@ pub(super) fn parse_policy(
                           path,
                           unless,
                       }| {
-        let path = parse_pattern("mask.path", &path)?.with_descendants();
+        let path = parse_pattern("mask.path", without_trailing_slash(&path))?.with_descendants();
         Ok(Mask {
             cluster,
             path,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use zooscope_model::{DeclarationError, Declarations, DeclaredRecipe};
-use zooscope_protocol::Declaration;
+use zooscope_protocol::{Declaration, without_trailing_slash};
 
 use super::Error;
 
@@ -16,7 +16,11 @@ struct RecipeFile {
 pub(super) fn parse_recipes(tables: Vec<Declaration>) -> Result<Arc<Declarations>, Error> {
     let all = tables
         .into_iter()
-        .try_fold(Declarations::default(), |declarations, table| {
+        .try_fold(Declarations::default(), |declarations, mut table| {
+            table.path = without_trailing_slash(&table.path).to_owned();
+            table.claims = table
+                .claims
+                .map(|it| without_trailing_slash(&it).to_owned());
             let name = if table.name.is_empty() {
                 table.path.clone()
             } else {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
 use toml::{Table, Value};
+use zooscope_host::desktop::resolve_path;
 use zooscope_protocol::AuthMode;
 
 use super::{Config, Error, Flags, invalid};
@@ -84,11 +85,19 @@ impl Sources {
         let mut table: Table = toml::from_str(&text).map_err(|error| {
             // The parser's full message would quote the line, which may contain a secret.
             let line = line_of(&error, &text);
+            let has_backslash = text
+                .lines()
+                .nth(line - 1)
+                .is_some_and(|it| it.contains('\\'));
+            let advice = match has_backslash {
+                true => "; a text with backslashes needs single quotes",
+                false => "",
+            };
 
             Error::value(
                 "config",
                 format!(
-                    "correct line {line} of `{}`: {}",
+                    "correct line {line} of `{}`: {}{advice}",
                     path.display(),
                     error.message()
                 ),
@@ -97,7 +106,7 @@ impl Sources {
 
         let folder = path.parent().unwrap_or(Path::new(""));
         for (name, value) in &mut table {
-            resolve_paths(name, value, folder);
+            resolve_paths(name, value, folder).map_err(|why| Error::value(name, why))?;
         }
 
         let file_has_passwords = table
@@ -130,9 +139,12 @@ impl Sources {
         let order = |part: &str| (part.parse::<usize>().ok(), part.to_owned());
         values.sort_by_cached_key(|(key, _)| key.split('.').map(order).collect::<Vec<_>>());
 
-        for (key, value) in values {
-            *entry(&mut self.table, &key)
-                .map_err(|why| Error::value(variable_name(&key), why))? = value;
+        for (key, mut value) in values {
+            let invalid = |why| Error::value(variable_name(&key), why);
+            let name = key.rsplit('.').next().unwrap_or_default();
+            resolve_paths(name, &mut value, Path::new("")).map_err(invalid)?;
+
+            *entry(&mut self.table, &key).map_err(invalid)? = value;
             self.variable_keys.push(key);
         }
         Ok(())
@@ -284,23 +296,25 @@ pub(super) fn names_file(name: &str) -> bool {
 
 /// Resolves relative paths against the folder of the configuration file, because the current folder
 /// may belong to another user.
-fn resolve_paths(name: &str, value: &mut Value, folder: &Path) {
+fn resolve_paths(name: &str, value: &mut Value, folder: &Path) -> Result<(), String> {
     match value {
         Value::String(path) if name == "data_dir" || names_file(name) => {
-            *path = folder.join(&path).to_string_lossy().into_owned();
+            let resolved = resolve_path(Path::new(path), folder)?;
+            *path = resolved.to_string_lossy().into_owned();
         }
         Value::Table(table) => {
             for (name, value) in table {
-                resolve_paths(name, value, folder);
+                resolve_paths(name, value, folder)?;
             }
         }
         Value::Array(list) => {
             for value in list {
-                resolve_paths(name, value, folder);
+                resolve_paths(name, value, folder)?;
             }
         }
         _ => {}
     }
+    Ok(())
 }
 
 /// Returns the number of the line in which the TOML parser has found an error.

@@ -1,9 +1,9 @@
 //! The state of a setting while the user types it.
 
 use leptos::prelude::*;
-use zooscope_protocol::Declaration;
 use zooscope_protocol::fact::limit::Limit;
 use zooscope_protocol::tree::recipe::{DeclaredKind, IdentityDecoder};
+use zooscope_protocol::{Declaration, without_trailing_slash};
 
 use crate::text;
 
@@ -94,10 +94,19 @@ impl Draft {
         self.fill(&shown);
     }
 
+    /// Returns the path or pattern as the server stores it. Reactive.
+    pub(super) fn typed_path(self) -> String {
+        without_trailing_slash(self.path.read().trim()).to_owned()
+    }
+
     /// Builds a setting from only the fields that an operator may change. Limits that do not apply
     /// to the chosen kind are left out. Reactive.
     pub(super) fn limits_and_note(self) -> Result<Declaration, String> {
-        let path = typed(self.path).ok_or("Enter a path.")?;
+        let path = self.typed_path();
+        if path.is_empty() {
+            return Err("Enter a path.".to_owned());
+        }
+
         let mut setting = Declaration {
             note: typed(self.note),
             ..Declaration::new(String::new(), path)

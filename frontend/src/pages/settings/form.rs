@@ -126,7 +126,7 @@ pub(super) fn setting_form(
     edited.iter().for_each(|edited| draft.fill(edited));
 
     let facts = use_request(move || {
-        let pattern = PathPattern::parse(draft.path.read().trim()).ok()?;
+        let pattern = PathPattern::parse(&draft.typed_path()).ok()?;
         Some(PathSettingRequest {
             path: pattern.as_path().clone(),
         })
@@ -160,7 +160,7 @@ pub(super) fn setting_form(
         let is_outdated = form.is_outdated.get();
 
         untrack(|| {
-            let path = Some(draft.path.read().trim().to_owned());
+            let path = Some(draft.typed_path());
             let replaced = form.replaced.get();
             let is_wanted = match follows_path {
                 true => is_outdated || path != loaded_path.get_value(),
@@ -312,7 +312,7 @@ fn fields(form: Form) -> AnyView {
 /// Renders the limits that apply now, and where they come from, if the path is that of a queue.
 fn queue_limits(form: Form) -> AnyView {
     let view = use_view(move || {
-        let path = ZnodePath::parse(form.draft.path.read().trim()).ok()?;
+        let path = ZnodePath::parse(&form.draft.typed_path()).ok()?;
         let is_queue = form.facts.value(|facts| facts.activity.kind)??.is_queue();
         is_queue.then_some(views::ChosenQueues { paths: vec![path] })
     });

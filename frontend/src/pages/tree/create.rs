@@ -67,7 +67,7 @@ impl Fields {
     /// Builds the request from the fields, or returns what is wrong with them. Reactive.
     fn request(self, parent: &str) -> Result<Create, String> {
         Ok(Create {
-            path: new_path(parent, &self.name.read())?,
+            path: new_path(parent, &self.name.read(), self.mode.get())?,
             data: Bytes(self.data.get().into_bytes()),
             mode: with_lifetime(self.mode.get(), &self.lifetime.read())?,
         })
@@ -129,17 +129,21 @@ impl Fields {
 }
 
 /// Returns the path of the new znode. If `name` is an absolute path, `parent` is ignored.
-fn new_path(parent: &str, name: &str) -> Result<ZnodePath, String> {
+fn new_path(parent: &str, name: &str, mode: CreateMode) -> Result<ZnodePath, String> {
     let name = name.trim();
     if name.is_empty() {
         return Err("Enter a name.".to_owned());
+    }
+    // To ZooKeeper, `queue/` means a child whose name is only the number, not `queue0000000001`.
+    if mode == CreateMode::Sequential && name.ends_with('/') {
+        return Err("Enter a name after the last slash.".to_owned());
     }
 
     let path = match name.starts_with('/') {
         true => name.to_owned(),
         false => join_path(parent, name),
     };
-    ZnodePath::parse(&path).map_err(|error| error.to_string())
+    ZnodePath::parse_typed(&path).map_err(|error| error.to_string())
 }
 
 fn with_lifetime(mode: CreateMode, lifetime: &str) -> Result<CreateMode, String> {
@@ -148,8 +152,8 @@ fn with_lifetime(mode: CreateMode, lifetime: &str) -> Result<CreateMode, String>
     }
 
     let duration = parse_duration(lifetime);
-    if duration == Err(ParseDurationError::Ambiguous) {
-        return Err(text::AMBIGUOUS_UNIT.to_owned());
+    if let Err(error @ ParseDurationError::Ambiguous) = duration {
+        return Err(text::as_sentence(&error.to_string()));
     }
 
     (duration.ok())

@@ -1,8 +1,8 @@
 //! The title of the tree with its buttons, its filter and its menu.
 
 use leptos::prelude::*;
-use zooscope_protocol::ActionKind;
 use zooscope_protocol::tree::znode::ChildSort;
+use zooscope_protocol::{ActionKind, without_trailing_slash};
 
 use super::directories::{Listing, OpenDirectories};
 use super::{ORDERS, TreeDialog, TreeDialogs, TreeState, sort_order};
@@ -33,8 +33,7 @@ pub(super) fn head(tree: TreeState, directory: Memo<Option<String>>) -> AnyView 
     let collapse = move || tree.directories.close_all();
 
     let open_path = Callback::new(move |typed: String| {
-        let path = typed.strip_suffix('/').filter(|path| !path.is_empty());
-        let path = path.unwrap_or(&typed).to_owned();
+        let path = without_trailing_slash(&typed).to_owned();
 
         // If the znode is already open, the URL does not change, so its row must be revealed here.
         if tree.selected.get_untracked().as_ref() == Some(&path) {

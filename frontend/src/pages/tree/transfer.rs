@@ -190,7 +190,7 @@ pub(super) fn parse_path(text: &str) -> Result<ZnodePath, String> {
         return Err("Enter a path.".to_owned());
     }
 
-    ZnodePath::parse_openable(text).map_err(|error| text::as_sentence(&error.to_string()))
+    ZnodePath::parse_typed(text).map_err(|error| text::as_sentence(&error.to_string()))
 }
 
 pub(super) struct SelectOption {

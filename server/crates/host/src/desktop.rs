@@ -35,6 +35,25 @@ pub fn data_folder() -> Option<PathBuf> {
     standard.map(|folder| folder.join("zooscope"))
 }
 
+/// Resolves a path that no shell has expanded, such as one in a configuration file. `~` at its
+/// start is the user's home folder, and any other relative path begins in `base`.
+///
+/// # Errors
+/// Returns advice if the path begins with a variable or another user's home, because it would
+/// otherwise become a folder with that odd name. A folder that exists under such a name is used.
+pub fn resolve_path(path: &Path, base: &Path) -> Result<PathBuf, String> {
+    let mut rest = path.iter();
+    let first = rest.next().unwrap_or_default().to_string_lossy();
+    let literal = base.join(path);
+    if !first.starts_with(['~', '$', '%']) || literal.exists() {
+        return Ok(literal);
+    }
+
+    let home = env::home_dir().filter(|home| first == "~" && home.is_absolute());
+    home.map(|home| home.join(rest.as_path()))
+        .ok_or_else(|| format!("the console cannot expand `{first}`; write the full path"))
+}
+
 /// Returns whether this process runs in an SSH login, according to the environment variables of
 /// `ssh(1)`.
 pub fn is_over_ssh() -> bool {
@@ -151,6 +170,21 @@ fn is_set(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn tilde_is_the_home_unless_such_a_folder_exists() {
+        let base = tempfile::tempdir().unwrap();
+        let resolve = |path: &str| resolve_path(Path::new(path), base.path());
+
+        assert_eq!(resolve("~/zs"), Ok(env::home_dir().unwrap().join("zs")));
+        assert_eq!(resolve("zs/~"), Ok(base.path().join("zs/~")));
+        for (path, start) in [("$HOME/zs", "`$HOME`"), ("~ann/zs", "`~ann`")] {
+            assert!(resolve(path).unwrap_err().contains(start), "{path}");
+        }
+
+        std::fs::create_dir_all(base.path().join("~/zs")).unwrap();
+        assert_eq!(resolve("~/zs"), Ok(base.path().join("~/zs")));
+    }
 
     #[test]
     fn tunnel_repeats_the_login() {

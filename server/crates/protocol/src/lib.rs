@@ -34,6 +34,6 @@ pub use tree::session::{ClientInfo, Session, SessionSource, SourceKind};
 pub use tree::znode::{AclEntry, Bytes, Child, LeftOut, Node, Target};
 pub use zookeeper::ids::{RevisionId, SessionId, Timestamp, Zxid};
 pub use zookeeper::kind::{Confidence, LockKind, QueueKind, RecipeNames};
-pub use zookeeper::path::{PathError, ZnodePath};
+pub use zookeeper::path::{PathError, ZnodePath, without_trailing_slash};
 pub use zookeeper::path_pattern::PathPattern;
 pub use zookeeper::stat::Stat;

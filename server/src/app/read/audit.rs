@@ -155,7 +155,7 @@ pub fn parse_filter(
         .map_err(|_| RequestRefusal::InvalidAuditOutcome)?;
 
     let path = query.path.as_deref().filter(|text| !text.is_empty());
-    let path = path.map(ZnodePath::parse_openable).transpose();
+    let path = path.map(ZnodePath::parse_typed).transpose();
 
     Ok(Filter {
         after: query.after,

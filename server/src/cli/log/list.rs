@@ -29,7 +29,7 @@ struct Printer<'a> {
 }
 
 /// The period from `--since` to `--until`. A limit that was not given excludes nothing.
-struct Period {
+pub(super) struct Period {
     first: LogMoment,
     last: LogMoment,
 }
@@ -192,7 +192,8 @@ fn report_coverage(covered: Option<(LogMoment, LogMoment)>) {
 }
 
 impl Period {
-    fn resolve(flags: &LogFlags, outline: &Outline<'_>) -> Result<Self, Failure> {
+    /// Fails if the period ends before it begins, which would look like a time without changes.
+    pub(super) fn resolve(flags: &LogFlags, outline: &Outline<'_>) -> Result<Self, Failure> {
         let end = std::cell::LazyCell::new(|| outline.end().unwrap_or_default().time);
         // The user limits either the zxid or the time. The other one keeps the extreme value
         // `open`, which excludes nothing.
@@ -209,10 +210,34 @@ impl Period {
             Ok::<_, Failure>(moment)
         };
 
-        Ok(Self {
-            first: limit(flags.since.as_ref(), i64::MIN)?,
-            last: limit(flags.until.as_ref(), i64::MAX)?,
-        })
+        let first = limit(flags.since.as_ref(), i64::MIN)?;
+        let last = limit(flags.until.as_ref(), i64::MAX)?;
+
+        if last.time < first.time {
+            return Err(Failure::usage(format!(
+                "--until means {:#}, which is before --since, {:#}; a time of day is the latest one in the files, which end at {:#}",
+                last.time, first.time, *end
+            )));
+        }
+        if last.zxid < first.zxid {
+            return Err(Failure::usage(
+                "the zxid of --until is before that of --since",
+            ));
+        }
+
+        if outline.start().is_some_and(|start| last.time < start.time) {
+            note!(
+                "--until means {:#}, which is before the first log.",
+                last.time
+            );
+        }
+        if first.zxid > Zxid(0) && outline.end().is_some_and(|end| end.zxid < first.zxid) {
+            note!(
+                "--since means zxid {:#x}, which is after the last log.",
+                first.zxid.0
+            );
+        }
+        Ok(Self { first, last })
     }
 
     fn contains(&self, moment: LogMoment) -> bool {

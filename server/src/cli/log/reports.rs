@@ -14,6 +14,7 @@ use zooscope_replay::{
     Position, StepKind, Sum,
 };
 
+use super::list::Period;
 use super::{LogFlags, Rules, SumBy};
 use crate::cli::files::{resolve, warn_of_shortages};
 use crate::cli::table::table;
@@ -152,6 +153,7 @@ fn command_line(command: &str) -> String {
 fn load(flags: &LogFlags) -> Result<(Arc<DataDirectory>, Option<Positions>), Failure> {
     let listing = DirectoryListing::find(&flags.from)?;
     let outline = Outline::of(&listing);
+    Period::resolve(flags, &outline)?;
     let resolve = |at: Option<_>| at.map(|at| resolve(&listing, &outline, at)).transpose();
 
     let until = resolve(flags.until.as_ref())?;

@@ -108,7 +108,7 @@ fn parse_address(settings: &ClusterSettings) -> Result<ConnectString, ClusterRef
 
     let mut connect = parse(address)?;
     if !chroot.is_empty() {
-        ZnodePath::parse(chroot).map_err(|error| invalid("chroot", error.to_string()))?;
+        ZnodePath::parse_typed(chroot).map_err(|error| invalid("chroot", error.to_string()))?;
         if !connect.chroot().is_root() {
             return Err(invalid("chroot", "the address already includes a chroot"));
         }

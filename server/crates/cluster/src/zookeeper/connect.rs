@@ -241,12 +241,15 @@ impl ConnectString {
     const DEFAULT_PORT: u16 = 2181;
 
     /// Parses a connect string. A server may be preceded by `tcp://` or `tcp+tls://`, and the
-    /// default port is 2181. Dubbo's form, `zookeeper://a:2181?backup=b:2181,c:2181`, is accepted
-    /// too.
+    /// default port is 2181. The forms of Mesos, `zk://a:2181,b:2181/chroot`, and of Dubbo,
+    /// `zookeeper://a:2181?backup=b:2181,c:2181`, are accepted too. As in ZooKeeper's own client, a
+    /// comma without a server means nothing.
     ///
     /// # Errors
     /// Returns advice for the operator if a host, a port or the chroot is invalid.
     pub fn parse(text: &str) -> Result<Self, String> {
+        let text = text.trim().trim_end_matches(',');
+        let text = text.strip_prefix("zk://").unwrap_or(text);
         let dubbo_servers = dubbo_servers(text)?;
         let text = dubbo_servers.as_deref().unwrap_or(text);
 
@@ -261,16 +264,18 @@ impl ConnectString {
             Some(at) => text.split_at(start + at),
             None => (text, "/"),
         };
-        let chroot = ZnodePath::parse(chroot)
+        let chroot = ZnodePath::parse_typed(chroot)
             .map_err(|error| format!("the chroot `{chroot}` is not a valid path: {error}"))?;
-        if servers.trim().is_empty() {
+
+        let servers: Vec<Server> = servers
+            .split(',')
+            .filter(|server| !server.trim().is_empty())
+            .map(|server| Server::parse(server, Self::DEFAULT_PORT))
+            .collect::<Result<_, _>>()?;
+        if servers.is_empty() {
             return Err("the server is missing; write HOST:PORT, such as 10.0.0.1:2181".to_owned());
         }
 
-        let servers = servers
-            .split(',')
-            .map(|server| Server::parse(server, Self::DEFAULT_PORT))
-            .collect::<Result<_, _>>()?;
         Ok(Self {
             servers,
             chroot,
@@ -362,7 +367,7 @@ impl ConnectString {
 /// An address with anything besides servers is refused, because its path is not a chroot and its
 /// parameters can contain a login. For the same reason, the error never quotes a parameter.
 fn dubbo_servers(text: &str) -> Result<Option<String>, String> {
-    let without_scheme = text.trim().strip_prefix("zookeeper://");
+    let without_scheme = text.strip_prefix("zookeeper://");
     let url = without_scheme.unwrap_or(text);
     let (address, query) = url.split_once('?').unwrap_or((url, ""));
     let (first, path) = address.split_once('/').unwrap_or((address, ""));
@@ -445,6 +450,11 @@ mod tests {
             ("[::1]:2181/chroot", "[::1]:2181/chroot"),
             ("a:1/x,y/z", "a:1/x,y/z"),
             ("10.0.0.1:2181/", "10.0.0.1:2181"),
+            (" a:1, b:2/shop/\n", "a:1,b:2/shop"),
+            ("a:1,", "a:1"),
+            ("a:1/shop,", "a:1/shop"),
+            ("a:1,,b:2,/shop", "a:1,b:2/shop"),
+            ("zk://a:1,b:2/mesos", "a:1,b:2/mesos"),
             ("zookeeper://a:1", "a:1"),
             ("zookeeper://a:1,b:2/", "a:1,b:2"),
             ("zookeeper://a:1?backup=b:2,c", "a:1,b:2,c:2181"),
@@ -469,7 +479,7 @@ mod tests {
             ("a:x", "no port"),
             ("a:70000", "no port"),
             ("a b:1", "not a host name"),
-            ("a:1,,b:2", "has no host"),
+            (",", "server is missing"),
             ("http://a:1", "not a host name"),
             ("zookeeper://", "server is missing"),
             ("zookeeper://a:1?timeout=9&backup=b:2", "write `a:1,b:2`"),

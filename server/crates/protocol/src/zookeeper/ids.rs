@@ -138,27 +138,6 @@ impl std::str::FromStr for SessionId {
     }
 }
 
-impl std::str::FromStr for Timestamp {
-    type Err = ParseIdError;
-
-    fn from_str(text: &str) -> Result<Self, ParseIdError> {
-        if let Some(millis) = text
-            .strip_suffix("ms")
-            .and_then(|digits| digits.parse().ok())
-        {
-            return Ok(Self(millis));
-        }
-
-        let time = humantime::parse_rfc3339(text).map_err(|_| ParseIdError::Timestamp)?;
-        let since = time
-            .duration_since(UNIX_EPOCH)
-            .map_err(|_| ParseIdError::Timestamp)?;
-        i64::try_from(since.as_millis())
-            .map(Self)
-            .map_err(|_| ParseIdError::Timestamp)
-    }
-}
-
 /// Implements serialization as text in JSON, and as a number in postcard.
 macro_rules! text_or_number {
     ($name:ty) => {

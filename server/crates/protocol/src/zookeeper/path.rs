@@ -74,6 +74,14 @@ impl ZnodePath {
         Ok(path)
     }
 
+    /// Like [`Self::parse_openable`], for a path that a user has typed, which may end with a slash.
+    ///
+    /// # Errors
+    /// Fails if [`Self::parse_openable`] fails without that slash.
+    pub fn parse_typed(text: &str) -> Result<Self, PathError> {
+        Self::parse_openable(without_trailing_slash(text))
+    }
+
     /// Checks that the path is short enough to be opened.
     ///
     /// # Errors
@@ -185,6 +193,15 @@ impl ZnodePath {
     fn last_slash(&self) -> usize {
         self.0.bytes().rposition(|byte| byte == b'/').unwrap_or(0)
     }
+}
+
+/// Removes the slash that users often type after a path or a pattern. A doubled slash stays
+/// invalid, because it usually comes from an empty variable in a script.
+pub fn without_trailing_slash(text: &str) -> &str {
+    let stripped = text.strip_suffix('/');
+    stripped
+        .filter(|path| !path.is_empty() && !path.ends_with('/'))
+        .unwrap_or(text)
 }
 
 #[inline]
@@ -304,6 +321,16 @@ mod tests {
             ZnodePath::parse(&"/a".repeat(600_000)),
             Err(PathError::TooLong)
         );
+    }
+
+    #[test]
+    fn typed_path_may_end_with_one_slash() {
+        for (typed, path) in [("/locks/a/", "/locks/a"), ("/a ", "/a "), ("/", "/")] {
+            assert_eq!(ZnodePath::parse_typed(typed).unwrap().as_str(), path);
+        }
+        for typed in ["//", "/a//"] {
+            assert_eq!(ZnodePath::parse_typed(typed), Err(PathError::EmptySegment));
+        }
     }
 
     #[test]
