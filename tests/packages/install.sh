@@ -18,6 +18,8 @@ git clone --quiet "$root" "$work/$name"
 # A user has none of the Makefile's variables, and is outside the checkout. The second build reuses the libraries of the first.
 unset MAKEFLAGS MAKELEVEL RUSTC_WRAPPER RUSTUP_TOOLCHAIN ZOOSCOPE_FRONTEND
 cd "$work"
+# Out here, rustup selects its default toolchain instead of that of rust-toolchain.toml.
+! command -v rustup >/dev/null || rustup target add wasm32-unknown-unknown
 
 start=$SECONDS
 CARGO_TARGET_DIR=$work/$name/target cargo install --locked --git "file://$work/$name" --root "$installed/git" zooscope
