@@ -6,6 +6,7 @@ mod change;
 mod demo;
 mod files;
 mod fleet;
+mod growth;
 mod health;
 mod items;
 mod large_files;
@@ -62,6 +63,7 @@ pub(crate) const ROWS: &[&str] = &[
     "fleet-3.8",
     "left-over",
     "oversize",
+    "growth",
     "scan",
     "rescan",
     "search",
@@ -112,6 +114,7 @@ pub(crate) async fn measure(selected: &[String]) -> Vec<Row> {
         ("fleet-3.8", fleet::previous_version().boxed_local()),
         ("left-over", fleet::left_over_locks().boxed_local()),
         ("oversize", oversize::rows().boxed_local()),
+        ("growth", growth::rows().boxed_local()),
     ];
     measurements.retain(|(name, _)| is_selected(name));
 

@@ -8,6 +8,7 @@ use std::{fs, io};
 const MARKERS: (&str, &str) = ("<!-- bench: begin -->", "<!-- bench: end -->");
 const GOALS_HEADING: &str = "### Goals";
 const LIMITS_HEADING: &str = "### Limits that only guard against regressions";
+const GROWTH_HEADING: &str = "### Growth of commands and pages";
 const MISSED: &str = "MISSED";
 const COLUMNS: [&str; 6] = ["what", "measured", "reference", "ratio", "target", ""];
 
@@ -32,6 +33,9 @@ enum TargetKind {
     Goal,
     /// A target that was derived from measurements, and only guards against regressions.
     Limit { origin: String },
+    /// The row has no target for its time. It compares the time on a large cluster with that on a
+    /// small one, and is missed only if the work fails.
+    Growth,
 }
 
 impl Row {
@@ -80,6 +84,13 @@ impl Row {
         }
     }
 
+    pub(crate) fn into_growth(self) -> Self {
+        Self {
+            kind: TargetKind::Growth,
+            ..self
+        }
+    }
+
     /// Marks the target as a limit that has replaced a missed goal.
     pub(crate) fn lowered_from(self, goal: &str, reason: &str) -> Self {
         self.into_limit(format!("**Goal given up: {goal}.** {reason}"))
@@ -101,6 +112,8 @@ impl Row {
             (TargetKind::Goal, false) => MISSED,
             (TargetKind::Limit { .. }, true) => "within",
             (TargetKind::Limit { .. }, false) => "EXCEEDED",
+            (TargetKind::Growth, true) => "",
+            (TargetKind::Growth, false) => "FAILED",
         };
 
         [
@@ -114,23 +127,31 @@ impl Row {
     }
 }
 
-/// One table for the goals, and one for the limits, as lines of Markdown.
+/// The tables of the goals, of the limits and of the growth, as lines of Markdown.
 pub(crate) struct Tables {
     introduction: String,
     goals: Vec<String>,
     limits: Vec<String>,
+    growth: Vec<String>,
 }
 
 impl Tables {
     pub(crate) fn new(rows: &[Row], introduction: String) -> Self {
         let mut goals = Vec::new();
         let mut limits = Vec::new();
+        let mut growth = Vec::new();
         for row in rows {
             let argument = row.argument.unwrap_or_default();
             let line = format!("| `{argument}` | {} |", row.cells().join(" | "));
             match &row.kind {
                 TargetKind::Goal => goals.push(line),
                 TargetKind::Limit { origin } => limits.push(format!("{line} {origin} |")),
+                TargetKind::Growth => {
+                    let [name, large, small, ratio, ..] = row.cells();
+                    growth.push(format!(
+                        "| `{argument}` | {name} | {small} | {large} | {ratio} |"
+                    ));
+                }
             }
         }
 
@@ -138,6 +159,7 @@ impl Tables {
             introduction,
             goals,
             limits,
+            growth,
         }
     }
 
@@ -146,10 +168,15 @@ impl Tables {
     /// lists all arguments in the order of the table.
     pub(crate) fn merge(&mut self, earlier: &str, selected: &[String], order: &[&str]) {
         let (introduction, tables) = earlier.split_once(GOALS_HEADING).unwrap_or_default();
-        let (goals, limits) = tables.split_once(LIMITS_HEADING).unwrap_or_default();
+        let (goals, tables) = tables.split_once(LIMITS_HEADING).unwrap_or_default();
+        let (limits, growth) = tables.split_once(GROWTH_HEADING).unwrap_or((tables, ""));
         self.introduction = format!("{}\n\n{}", introduction.trim(), self.introduction);
 
-        for (lines, table) in [(&mut self.goals, goals), (&mut self.limits, limits)] {
+        for (lines, table) in [
+            (&mut self.goals, goals),
+            (&mut self.limits, limits),
+            (&mut self.growth, growth),
+        ] {
             let kept = table.lines().filter(|line| {
                 argument_of(line)
                     .is_some_and(|argument| selected.iter().all(|name| name != argument))
@@ -171,13 +198,15 @@ impl Tables {
         let rule = "---|".repeat(COLUMNS.len() + 1);
         let goals = self.goals.join("\n");
         let limits = self.limits.join("\n");
+        let growth = self.growth.join("\n");
 
         let missed = goals.matches(MISSED).count();
         let reached = self.goals.len() - missed;
         format!(
             "{}\n\n\
              {GOALS_HEADING}: {reached} reached, {missed} missed\n\n| row | {columns} |\n|{rule}\n{goals}\n\n\
-             {LIMITS_HEADING}\n\n| row | {columns} | origin of the limit |\n|{rule}---|\n{limits}\n",
+             {LIMITS_HEADING}\n\n| row | {columns} | origin of the limit |\n|{rule}---|\n{limits}\n\n\
+             {GROWTH_HEADING}\n\n| row | what | small | large | ratio |\n|---|---|---|---|---|\n{growth}\n",
             self.introduction
         )
     }

@@ -2,6 +2,7 @@
 //! of simulated clients that use this server.
 
 mod load;
+mod scaled_cluster;
 mod server;
 mod session;
 
@@ -22,6 +23,7 @@ use crate::zookeeper::{EPHEMERAL, PERSISTENT, kazoo_contender};
 use crate::{Console, print_line};
 
 pub use self::load::Load;
+pub use self::scaled_cluster::{ScaledCluster, ZNODES_PER_UNIT};
 pub use self::server::Server;
 
 const SECONDS_PER_DAY: f64 = 86_400.0;

@@ -39,6 +39,13 @@ impl Server {
         znodes: usize,
         session_count: usize,
     ) -> Result<Self, Box<dyn Error>> {
+        Self::with_sessions(Self::start_filled(home, znodes).await?, session_count).await
+    }
+
+    pub(super) async fn start_filled(
+        home: PathBuf,
+        znodes: usize,
+    ) -> Result<PrivateZooKeeper, Box<dyn Error>> {
         let mut open_files = getrlimit(Resource::Nofile);
         open_files.current = open_files.maximum;
         setrlimit(Resource::Nofile, open_files)?;
@@ -51,11 +58,18 @@ impl Server {
         options
             .extra
             .push(format!("maxSessionTimeout={timeout_ms}"));
-        let mut zookeeper = PrivateZooKeeper::start(options).await?;
-        let connect = zookeeper.connect();
+        let zookeeper = PrivateZooKeeper::start(options).await?;
 
+        fill(&zookeeper.connect(), znodes, &mut Random::seeded("tree")).await?;
+        Ok(zookeeper)
+    }
+
+    pub(super) async fn with_sessions(
+        mut zookeeper: PrivateZooKeeper,
+        session_count: usize,
+    ) -> Result<Self, Box<dyn Error>> {
+        let connect = zookeeper.connect();
         let mut random = Random::seeded("fleet");
-        fill(&connect, znodes, &mut random).await?;
 
         let mut sessions = Vec::new();
         for number in 0..session_count {
@@ -77,8 +91,13 @@ impl Server {
         })
     }
 
-    pub(super) fn connect(&self) -> String {
+    pub fn connect(&self) -> String {
         self.zookeeper.connect()
+    }
+
+    /// Returns ZooKeeper's `dataDir`.
+    pub fn data_dir(&self) -> PathBuf {
+        self.zookeeper.directory().join("data")
     }
 
     /// Returns the size of all replies, as ZooKeeper itself counts it. That counter omits watch

@@ -11,6 +11,7 @@ use tokio::sync::Mutex;
 pub(super) const SESSION_TIMEOUT: Duration = Duration::from_secs(120);
 pub(super) const ANY_VERSION: i32 = -1;
 
+const EVENT_XID: i32 = -1;
 const PING_XID: i32 = -2;
 const ALL_PERMISSIONS: i32 = 31;
 const READ_BUFFER_BYTES: usize = 256;
@@ -20,6 +21,7 @@ const READ_BUFFER_BYTES: usize = 256;
 enum Operation {
     Create = 1,
     Delete = 2,
+    Exists = 3,
     SetData = 5,
     Ping = 11,
     CreateContainer = 19,
@@ -103,6 +105,12 @@ impl Session {
         self.call(Operation::Delete, &fields).await.map(drop)
     }
 
+    /// Sets a watch on a znode. The session ignores the event.
+    pub(super) async fn watch(&self, path: &str) -> Result<(), Error> {
+        let fields: [&[u8]; 2] = [&sized(path.as_bytes()), &[1]];
+        self.call(Operation::Exists, &fields).await.map(drop)
+    }
+
     pub(super) async fn ping(&self) -> Result<(), Error> {
         self.call(Operation::Ping, &[]).await.map(drop)
     }
@@ -137,9 +145,13 @@ impl Session {
         let mut stream = self.0.lock().await;
         stream.write_all(&sized(request)).await?;
 
-        let mut reply = vec![0; stream.read_u32().await? as usize];
-        stream.read_exact(&mut reply).await?;
-        Ok(reply)
+        loop {
+            let mut reply = vec![0; stream.read_u32().await? as usize];
+            stream.read_exact(&mut reply).await?;
+            if !reply.starts_with(&EVENT_XID.to_be_bytes()) {
+                return Ok(reply);
+            }
+        }
     }
 }
 
