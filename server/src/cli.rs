@@ -458,7 +458,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         ViewCommand::Get(znode) | ViewCommand::Stat(znode) => (&znode.flags, Lookback::None),
         ViewCommand::Who(lock) => (&lock.flags, Lookback::Recent),
         // A hold that reaches into the requested period can have begun at any earlier time.
-        ViewCommand::History { lock, .. } => (&lock.flags, Lookback::All),
+        ViewCommand::History { lock, .. } => (&lock.flags, Lookback::Holds),
     };
     if !flags.files.from.is_empty() {
         return until_interrupted(show_files(&view, flags, lookback)).await;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use clap::Args;
-use zooscope_cluster::Files;
+use zooscope_cluster::{Files, ReplayResults};
 use zooscope_protocol::Role;
 use zooscope_protocol::access::redact::Redact as _;
 use zooscope_protocol::cluster::files::{Certainty, LogMoment};
@@ -40,6 +40,8 @@ pub(super) enum Lookback {
     All,
     /// Like `All`, but the replay also adds up the waiting at each lock and queue.
     Sums,
+    /// Like `All`, but the replay also records each hold and claim.
+    Holds,
 }
 
 impl FilesFlags {
@@ -157,7 +159,7 @@ fn load(
     let near = outline.select_only(moment, Files::RECENT_TRANSACTIONS, all.clone());
     let options = match lookback {
         Lookback::None | Lookback::Recent => near,
-        Lookback::All | Lookback::Sums => LoadOptions {
+        Lookback::All | Lookback::Sums | Lookback::Holds => LoadOptions {
             until: near.until,
             ..all
         },
@@ -186,7 +188,7 @@ fn load(
     let from = match lookback {
         Lookback::None => until,
         Lookback::Recent => directory.go_back(until, Files::RECENT_TRANSACTIONS as usize),
-        Lookback::All | Lookback::Sums => directory.first(),
+        Lookback::All | Lookback::Sums | Lookback::Holds => directory.first(),
     };
     // The user is told if the files have history before the replayed part, either unloaded or
     // loaded but skipped.
@@ -210,6 +212,11 @@ fn load(
         until,
         now,
         has_contention_map: matches!(lookback, Lookback::Sums),
+        results: match lookback {
+            Lookback::None | Lookback::Recent => ReplayResults::Present,
+            Lookback::All | Lookback::Sums => ReplayResults::Summary,
+            Lookback::Holds => ReplayResults::Holds,
+        },
         ..Files::new(directory)
     })
 }

@@ -29,7 +29,7 @@ use self::replay::{Replay, ReplayState};
 use self::timeline::{Timeline, time_of, to_record};
 
 pub(crate) use replay::{Ends, ReplayEvent};
-pub use timeline::Files;
+pub use timeline::{Files, ReplayResults};
 
 /// The error of [`Cluster::open_files`](crate::Cluster::open_files). Damaged snapshots and logs
 /// don't cause an error.
@@ -159,6 +159,10 @@ impl FilesReader {
 
     pub(crate) fn has_contention_map(&self) -> bool {
         self.timeline.has_contention_map
+    }
+
+    pub(crate) fn results(&self) -> ReplayResults {
+        self.timeline.results
     }
 
     pub(crate) fn end(&self) -> Timestamp {

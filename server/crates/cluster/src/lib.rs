@@ -23,7 +23,7 @@ pub use cluster::{Cluster, Services};
 pub use connection_test::test_connection;
 pub use demand::Demand;
 pub use ensemble::{EnsembleWatcher, HostReport, hard_quotas};
-pub use files::{Files, FilesReader, OpenFilesError};
+pub use files::{Files, FilesReader, OpenFilesError, ReplayResults};
 pub use memory::MemoryBudget;
 pub use mirror::{
     ChangeReceiver, EarlierValues, EventFeed, Journal, Landmark, Mirror, MirrorStats, NoAnswer,

@@ -3,16 +3,16 @@
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::mpsc::sync_channel;
+use std::sync::mpsc::{TrySendError, sync_channel};
 use std::time::{Duration, Instant};
 
 use zooscope_host::clock::ClockReading;
-use zooscope_model::{Revision, diff};
+use zooscope_model::{RecordedChanges, Revision, diff};
 use zooscope_protocol::{ClusterStatus, EventKind, Timestamp, ZnodePath, Zxid};
 use zooscope_replay::{Change, Effect};
 
 use crate::demand::Demand;
-use crate::files::{Ends, FilesReader, OpenFilesError, ReplayClock, ReplayEvent};
+use crate::files::{Ends, FilesReader, OpenFilesError, ReplayClock, ReplayEvent, ReplayResults};
 use crate::mirror::Mirror;
 use crate::options::Options;
 use crate::problems::Monitor;
@@ -26,6 +26,9 @@ const MAX_QUEUED_BATCHES: usize = 8;
 const REVISIONS_PER_COMMIT: u32 = 10_000;
 const QUEUE_SAMPLE_MS: u64 = 10_000;
 const COLUMNS_PER_SAVE: i64 = 20;
+
+/// Events, each with the changes to record if the replay's thread has prepared them.
+type Batch = Vec<(ReplayEvent, Option<RecordedChanges>)>;
 
 #[derive(Debug)]
 pub(crate) struct ReplayRecorder {
@@ -123,30 +126,46 @@ impl ReplayRecorder {
         self.start.instant + Duration::from_millis(self.start.time.millis_until(at))
     }
 
-    /// Replays the files on this thread while another thread records them. Returns the final
-    /// revision.
+    /// Replays the files on this thread while another thread records them, unless only the present
+    /// is wanted. Returns the final revision.
     pub(crate) fn record(
         mut self,
         files: &FilesReader,
         mut progress: impl FnMut(u64, u64) -> ControlFlow<()>,
     ) -> Result<Revision, OpenFilesError> {
         let empty = self.newest.clone();
+        if files.results() == ReplayResults::Present {
+            self.clock.set(self.end);
+            return files.replay(&empty, &mut drop, progress);
+        }
 
         std::thread::scope(|scope| {
-            let (sender, batches) = sync_channel::<Vec<ReplayEvent>>(MAX_QUEUED_BATCHES);
+            let (sender, batches) = sync_channel::<Batch>(MAX_QUEUED_BATCHES);
             let recording = scope.spawn(move || {
                 batches
                     .into_iter()
                     .flatten()
-                    .try_for_each(|event| self.receive(event))?;
+                    .try_for_each(|(event, changes)| self.receive(event, changes))?;
                 self.finish()
             });
 
             let mut batch = Vec::new();
+            let mut previous = empty.clone();
+            let mut is_recorder_behind = false;
             let mut send = |event| {
-                batch.push(event);
+                let mut changes = None;
+                if let ReplayEvent::Revision(revision, _) = &event {
+                    changes = prepare_changes(files, &previous, revision, is_recorder_behind);
+                    previous = revision.clone();
+                }
+
+                batch.push((event, changes));
                 if batch.len() >= EVENTS_PER_BATCH {
-                    sender.send(std::mem::take(&mut batch)).ok();
+                    let sent = sender.try_send(std::mem::take(&mut batch));
+                    is_recorder_behind = sent.is_err();
+                    if let Err(TrySendError::Full(batch)) = sent {
+                        sender.send(batch).ok();
+                    }
                 }
             };
             // The recording thread ends early only if it has failed. The replay then stops too, and
@@ -167,10 +186,14 @@ impl ReplayRecorder {
         })
     }
 
-    fn receive(&mut self, event: ReplayEvent) -> Result<(), OpenFilesError> {
+    fn receive(
+        &mut self,
+        event: ReplayEvent,
+        changes: Option<RecordedChanges>,
+    ) -> Result<(), OpenFilesError> {
         match event {
             ReplayEvent::Change(change, at) => self.change(*change, at),
-            ReplayEvent::Revision(revision, ends) => self.revision(&revision, &ends)?,
+            ReplayEvent::Revision(revision, ends) => self.revision(&revision, &ends, changes)?,
             ReplayEvent::Tick => self.tick()?,
         }
         Ok(())
@@ -192,7 +215,12 @@ impl ReplayRecorder {
             .record_change(kind, change.path, Some(change.zxid), previous_zxid);
     }
 
-    fn revision(&mut self, revision: &Arc<Revision>, ends: &Ends) -> Result<(), OpenFilesError> {
+    fn revision(
+        &mut self,
+        revision: &Arc<Revision>,
+        ends: &Ends,
+        changes: Option<RecordedChanges>,
+    ) -> Result<(), OpenFilesError> {
         // Commit before a gap begins, because a commit during a gap does not extend the period that
         // the file covers.
         let begins_gap = revision.info.status != ClusterStatus::Live
@@ -213,7 +241,7 @@ impl ReplayRecorder {
         self.uncommitted += 1;
 
         self.writer
-            .receive(revision.clone(), Some(ends))
+            .receive_with_changes(revision.clone(), Some(ends), changes)
             .map_err(OpenFilesError::recording)
     }
 
@@ -241,4 +269,24 @@ impl ReplayRecorder {
         self.monitor.save();
         self.writer.finish().map_err(OpenFilesError::recording)
     }
+}
+
+/// Returns the changes to record for a revision, or `None` to leave the comparison to the recording
+/// thread. That comparison is most of its work, so the replay's thread takes it over instead of
+/// waiting.
+///
+/// If no holds are wanted, the recorder gets no changes. It still follows the gaps and the items,
+/// because the sums depend on them.
+fn prepare_changes(
+    files: &FilesReader,
+    previous: &Revision,
+    next: &Revision,
+    is_recorder_behind: bool,
+) -> Option<RecordedChanges> {
+    if files.results() < ReplayResults::Holds {
+        return Some(RecordedChanges::default());
+    }
+
+    let are_live = [previous, next].map(|it| it.info.status) == [ClusterStatus::Live; 2];
+    (is_recorder_behind && are_live).then(|| RecordedChanges::between(previous, next))
 }

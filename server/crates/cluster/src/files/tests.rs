@@ -11,11 +11,13 @@ use zooscope_host::retention::RetentionClock;
 use zooscope_host::tasks::Tasks;
 use zooscope_model::views;
 use zooscope_protocol::SessionId;
+use zooscope_protocol::access::redact::Unrestricted;
 use zooscope_protocol::cluster::files::Certainty;
 use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_replay::{DirectoryListing, LoadOptions};
 
 use super::*;
+use crate::sums::Scope;
 use crate::{Cluster, Options, Services};
 
 struct Fixture {
@@ -26,6 +28,10 @@ struct Fixture {
 }
 
 fn open(name: &str, server: &str) -> Fixture {
+    open_with(name, server, ReplayResults::Events)
+}
+
+fn open_with(name: &str, server: &str, results: ReplayResults) -> Fixture {
     let folder = TempDir::new().unwrap();
     let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../replay/tests/fixtures");
     let mut tar = Command::new("tar");
@@ -38,7 +44,10 @@ fn open(name: &str, server: &str) -> Fixture {
     let directory = DataDirectory::load(&listing, &LoadOptions::default(), &mut |_, _| {
         ControlFlow::Continue(())
     });
-    let files = Files::new(Arc::new(directory.unwrap()));
+    let files = Files {
+        results,
+        ..Files::new(Arc::new(directory.unwrap()))
+    };
 
     let clock = Clock::new(Timestamp::default);
     let services = Services {
@@ -152,6 +161,36 @@ async fn each_hold_has_its_client_and_its_end() {
         assert_eq!(deadlocks.len(), 1, "{name}");
         assert!(!deadlocks[0].confirmed, "{name} ends soon after it");
     }
+}
+
+#[test]
+fn fewer_results_leave_the_others_unchanged() {
+    use ReplayResults::{Events, Present, Summary};
+
+    let fixtures = [Present, Summary, Events].map(|it| open_with("incident-3.8", "server", it));
+    let [present, summary, all] = fixtures.each_ref().map(|fixture| &fixture.cluster);
+
+    let holds = fixtures[0].truth["holds"].as_array().unwrap();
+    let locks = |cluster: &Cluster| -> Vec<_> {
+        let paths = holds.iter().map(|hold| hold["lock"].as_str().unwrap());
+        let newest = cluster.mirror().current();
+        paths
+            .filter_map(|path| views::lock(&newest, &path.parse().unwrap(), 10))
+            .collect()
+    };
+    assert!(!locks(all).is_empty());
+    assert_eq!(locks(present), locks(all));
+    assert_eq!(present.now(), all.now());
+
+    let sums = |cluster: &Cluster| {
+        let times = (cluster.files().unwrap().recorded_since(), cluster.now());
+        let sums = cluster
+            .summary()
+            .read_sums(times, Scope::Locks, &Unrestricted);
+        format!("{:?}", sums.unwrap())
+    };
+    assert!(sums(all).contains(locks(all)[0].path.as_str()));
+    assert_eq!(sums(summary), sums(all));
 }
 
 #[tokio::test]

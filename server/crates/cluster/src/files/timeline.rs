@@ -35,11 +35,26 @@ pub struct Files {
     /// Whether to compute the contention map. Its cost grows with the time that clients spend
     /// waiting, even if there are no transactions.
     pub has_contention_map: bool,
+    pub results: ReplayResults,
     pub start_checks: Arc<[StartCheck]>,
     /// The next stage of opening the directory, if a more complete cluster will replace this one.
     pub next_stage: Option<OpeningStage>,
     /// A tree that is already in memory. New trees share equal znodes with it to save memory.
     pub similar: Tree,
+}
+
+/// The results that a replay computes. Each variant includes those before it, and does not change
+/// them. A replay of busy locks spends most of its time on the later ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ReplayResults {
+    /// The last revision, with its locks, queues and rates.
+    Present,
+    /// The incidents and the sums.
+    Summary,
+    /// The recording of each hold and claim.
+    Holds,
+    /// The journal of the last changes, with their meanings.
+    Events,
 }
 
 #[derive(Debug)]
@@ -71,6 +86,7 @@ impl Files {
             directory,
             now: None,
             has_contention_map: true,
+            results: ReplayResults::Events,
             start_checks: Arc::default(),
             next_stage: None,
             similar: Tree::default(),
@@ -162,7 +178,7 @@ impl Timeline {
     }
 
     pub(super) fn is_in_journal(&self, position: Position) -> bool {
-        position.0 + JOURNAL_TRANSACTIONS > self.until.0
+        self.results >= ReplayResults::Events && position.0 + JOURNAL_TRANSACTIONS > self.until.0
     }
 
     /// Builds the whole tree at a position, sharing equal znodes with `similar`. This takes about a

@@ -97,7 +97,7 @@ enum Verdict {
 
 impl EndedHold {
     /// Returns the hold that a change ends, if the znode was deleted or replaced by another.
-    pub(super) fn of(change: &ZnodeChange, at: Timestamp) -> Option<Self> {
+    fn of(change: &ZnodeChange, at: Timestamp) -> Option<Self> {
         let successor = change
             .after
             .as_ref()

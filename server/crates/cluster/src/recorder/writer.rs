@@ -156,6 +156,17 @@ impl RecordingThread {
         revision: Arc<Revision>,
         ends: Option<&Ends>,
     ) -> Result<(), Error> {
+        self.receive_with_changes(revision, ends, None)
+    }
+
+    /// Like [`Self::receive`]. If `changes` are given, they are written instead of the differences
+    /// from the previous revision.
+    pub(crate) fn receive_with_changes(
+        &mut self,
+        revision: Arc<Revision>,
+        ends: Option<&Ends>,
+        changes: Option<RecordedChanges>,
+    ) -> Result<(), Error> {
         // Revision numbers have no gaps unless the channel was full.
         let missed = revision.id.0.saturating_sub(self.newest.id.0 + 1);
         // The clock may have been set back since the revision was made.
@@ -166,11 +177,15 @@ impl RecordingThread {
         let previous = std::mem::replace(&mut self.newest, revision);
         let is_live = |revision: &Revision| revision.info.status == ClusterStatus::Live;
         let are_live = is_live(&previous) && is_live(&self.newest);
-        let changes = are_live.then(|| RecordedChanges::between(&previous, &self.newest));
+        let changes =
+            changes.or_else(|| are_live.then(|| RecordedChanges::between(&previous, &self.newest)));
 
         self.add_to_sums();
         self.follow_items(&previous, are_live && missed == 0);
 
+        if let Some(ends) = ends.filter(|_| is_live(&self.newest)) {
+            self.report_expiries(&previous, ends);
+        }
         if ends.is_none() && !Arc::ptr_eq(&previous.session_report, &self.newest.session_report) {
             self.ends.observe(&self.newest.session_report);
         }

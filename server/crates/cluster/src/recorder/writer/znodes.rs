@@ -1,6 +1,6 @@
 //! Writes the changes of the recorded znodes, and later the causes of their deletions.
 
-use zooscope_model::RecordedChanges;
+use zooscope_model::{RecordedChanges, Revision};
 use zooscope_protocol::ClusterStatus;
 use zooscope_protocol::history::event::ContenderEnd;
 
@@ -73,12 +73,6 @@ impl RecordingThread {
 
             if let Some(end) = ends.get(&change.path) {
                 recording.file.set_cause(row, *end)?;
-                if *end == ContenderEnd::Expired {
-                    self.recorder
-                        .expired
-                        .lock()
-                        .extend(EndedHold::of(&change, newest.at));
-                }
             }
         }
 
@@ -87,6 +81,22 @@ impl RecordingThread {
         }
 
         recording.advance(newest, at, &mut self.context)
+    }
+
+    /// Reports the znodes of a replay whose sessions have expired since the previous revision, so
+    /// that incidents can say how their blockers ended.
+    pub(super) fn report_expiries(&self, previous: &Revision, ends: &Ends) {
+        let expired = ends
+            .iter()
+            .filter(|(_, end)| **end == ContenderEnd::Expired);
+        let holds = expired.filter_map(|(path, _)| {
+            Some(EndedHold {
+                znode: path.clone(),
+                czxid: previous.tree.get(path)?.stat().czxid,
+                at: self.newest.at,
+            })
+        });
+        self.recorder.expired.lock().extend(holds);
     }
 
     /// Writes why znodes were deleted, for the deletions whose cause has become known since the
