@@ -477,7 +477,9 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
             )
         }
     };
-    let client = until_interrupted(Client::connect(&flags.connection, is_past)).await?;
+    let focus = needed_subtree(&view);
+    let connecting = Client::connect_for(&flags.connection, is_past, None, &focus);
+    let client = until_interrupted(connecting).await?;
     if client.is_direct() && matches!(view, ViewCommand::Problems { .. }) && !flags.watch {
         note!(
             "Stalled queues, problems of the ensemble, some faults of applications and some locks of unknown libraries are found only \
@@ -488,6 +490,24 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
     tokio::select! {
         result = show(&client, &view, flags, is_past) => result,
         () = signals::interrupted() => if flags.watch { Ok(()) } else { Err(Failure::runtime("interrupted")) },
+    }
+}
+
+/// Returns the subtree that a view depends on. It is the whole tree if the output has locks, queues
+/// or applications, as all JSON does, because znodes elsewhere can show what they are.
+///
+/// The other views need only a znode and its children. The children of a subtree's ancestors are
+/// always read, so these views name any subtree below that znode. It need not exist.
+fn needed_subtree(view: &ViewCommand) -> ZnodePath {
+    match view {
+        ViewCommand::Get(PathFlags { path, flags })
+        | ViewCommand::Stat(PathFlags { path, flags })
+        | ViewCommand::Ls(DirectoryFlags { path, flags })
+            if !flags.json =>
+        {
+            path.child("-").unwrap_or_else(|_| path.clone())
+        }
+        _ => ZnodePath::root(),
     }
 }
 

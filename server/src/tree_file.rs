@@ -17,7 +17,7 @@ use zooscope_protocol::cluster::files::Certainty;
 use zooscope_protocol::tree::export::OmittedZnodes;
 use zooscope_protocol::{AclEntry, Timestamp, ZnodePath, Zxid};
 
-pub use format::{CountedPaths, FileWriter, Header, Omission, Trailer, ZnodeLine};
+pub use format::{CountedPaths, FileWriter, Header, Omission, TrailerReader, ZnodeLine};
 pub use reader::{MAX_FILE_BYTES, MAX_LINE_BYTES, read};
 
 /// A file that was read completely and has no errors.

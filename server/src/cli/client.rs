@@ -9,8 +9,9 @@ use anyhow::Context as _;
 use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::ConnectInfo;
-use axum::http::{HeaderMap, Request, header};
+use axum::http::{HeaderMap, Request, Response, header};
 use clap::{Arg, Args};
+use futures::TryStreamExt as _;
 use parking_lot::Mutex;
 use reqwest::{RequestBuilder, StatusCode, Url};
 use serde::Serialize;
@@ -21,6 +22,7 @@ use zooscope_cluster::Files;
 use zooscope_host::secret::{PADDING_WARNING, Secret};
 use zooscope_host::temporary::TemporaryFolder;
 use zooscope_host::{desktop, shell_word};
+use zooscope_model::LeaveOut;
 use zooscope_protocol::api::command::{self, Command, Method, UploadExport};
 use zooscope_protocol::api::request::{self, ClustersRequest, Download};
 use zooscope_protocol::api::{
@@ -124,6 +126,9 @@ pub(super) struct Client {
     /// The cluster of the source in a comparison or a copy.
     source_cluster: Option<String>,
     transport: Transport,
+    /// The cluster's setting `leave_out`, if this process mirrors the tree. The mirror also leaves
+    /// out the subtrees that the command does not need, but those are not reported.
+    leave_out: Option<LeaveOut>,
     /// The worst freshness of any answer since the last call of [`Self::take_source`].
     freshness: Mutex<Option<Freshness>>,
     /// The description of the files, if the cluster shows a data directory instead of live servers.
@@ -144,6 +149,8 @@ enum Transport {
         _data_dir: TemporaryFolder,
     },
 }
+
+pub(super) type Observer<'a> = &'a mut (dyn FnMut(&[u8]) + Send);
 
 /// The method and the body of a request that changes something.
 struct Payload {
@@ -181,30 +188,22 @@ impl Client {
         Self::connect_with_source(flags, needs_console, None).await
     }
 
-    /// Connects for a command that needs only one subtree. Without a running console, this process
-    /// reads only that subtree and the children of its ancestors.
-    pub(super) async fn connect_for(
-        flags: &ConnectionFlags,
-        path: &ZnodePath,
-    ) -> Result<Self, Failure> {
-        Self::open(flags, false, None, Some(path)).await
-    }
-
     pub(super) async fn connect_with_source(
         flags: &ConnectionFlags,
         needs_console: bool,
         source_cluster: Option<&str>,
     ) -> Result<Self, Failure> {
-        Self::open(flags, needs_console, source_cluster, None).await
+        Self::connect_for(flags, needs_console, source_cluster, &ZnodePath::root()).await
     }
 
     /// Connects to a running console, or starts one in this process if the flags or the environment
-    /// name a ZooKeeper or a configuration. `focus` limits the latter to one subtree.
-    async fn open(
+    /// name a ZooKeeper or a configuration. The latter reads only the subtree at `focus`, and the
+    /// children of its ancestors.
+    pub(super) async fn connect_for(
         flags: &ConnectionFlags,
         needs_console: bool,
         source_cluster: Option<&str>,
-        focus: Option<&ZnodePath>,
+        focus: &ZnodePath,
     ) -> Result<Self, Failure> {
         let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let url = flags.url.clone().or_else(|| variable("ZOOSCOPE_URL"));
@@ -267,6 +266,7 @@ impl Client {
             cluster: String::new(),
             source_cluster: source_cluster.map(str::to_owned),
             transport,
+            leave_out: None,
             freshness: Mutex::default(),
             files: None,
             directory: None,
@@ -287,7 +287,7 @@ impl Client {
         source: &config::Flags,
         flags: &ConnectionFlags,
         source_cluster: Option<&str>,
-        focus: Option<&ZnodePath>,
+        focus: &ZnodePath,
     ) -> Result<Self, Failure> {
         let mut config = Config::load_for_reading(source)?;
         if source.config.is_some()
@@ -312,11 +312,17 @@ impl Client {
         {
             note!("The password for ZooKeeper {PADDING_WARNING}.");
         }
-        if let Some((path, cluster)) = focus.zip(config.clusters.first_mut()) {
-            cluster.leave_out = cluster.leave_out.clone().with_focus(path);
+
+        let own = config.clusters.iter().find(|known| known.name == cluster);
+        let leave_out = own.map(|own| own.leave_out.clone());
+        for cluster in &mut config.clusters {
+            cluster.leave_out = cluster.leave_out.clone().with_focus(focus);
         }
 
-        Self::start_console(config, None, &cluster, source_cluster).await
+        Ok(Self {
+            leave_out,
+            ..Self::start_console(config, None, &cluster, source_cluster).await?
+        })
     }
 
     /// Starts a console inside this process that shows the state at the end of `files`.
@@ -380,8 +386,21 @@ impl Client {
         matches!(self.transport, Transport::InProcess { .. })
     }
 
+    /// Whether the configuration may leave out the subtree at this path. If not, the subtree is
+    /// missing from the mirror only because the command does not need it.
+    pub(super) fn may_leave_out(&self, path: &ZnodePath) -> bool {
+        let leave_out = self.leave_out.as_ref();
+        leave_out.is_none_or(|leave_out| leave_out.top_of(path).is_some())
+    }
+
     async fn clusters(&self) -> Result<Vec<ClusterBody>, Failure> {
-        self.read(&ClustersRequest {}).await
+        let mut clusters = self.read(&ClustersRequest {}).await?;
+        if self.leave_out.as_ref().is_some_and(LeaveOut::is_empty) {
+            for cluster in &mut clusters {
+                cluster.info.has_left_out_subtrees = false;
+            }
+        }
+        Ok(clusters)
     }
 
     pub(super) async fn status(&self, name: &str) -> Result<ClusterBody, Failure> {
@@ -490,11 +509,14 @@ impl Client {
         }
     }
 
+    /// Returns a file. `observe` gets each piece of it as soon as that arrives.
     pub(super) async fn download(
         &self,
         request: &impl request::Request<Answer = Download>,
+        observe: Observer<'_>,
     ) -> Result<Bytes, Failure> {
-        self.send(&request.url(&self.cluster), None).await
+        self.send_observed(&request.url(&self.cluster), None, observe)
+            .await
     }
 
     /// Sends a command, and returns its answer.
@@ -536,6 +558,15 @@ impl Client {
     /// Sends a request, and returns the body of the answer. `address` is a path below `/api/v1`,
     /// including its query.
     async fn send(&self, address: &str, body: Option<Payload>) -> Result<Bytes, Failure> {
+        self.send_observed(address, body, &mut |_| {}).await
+    }
+
+    async fn send_observed(
+        &self,
+        address: &str,
+        body: Option<Payload>,
+        observe: Observer<'_>,
+    ) -> Result<Bytes, Failure> {
         let (path, query) = address.split_once('?').unwrap_or((address, ""));
         let base_path = self.url.path().trim_end_matches('/');
 
@@ -544,19 +575,23 @@ impl Client {
         url.set_query(Some(query));
 
         let is_post = body.is_some();
-        let (status, headers, bytes) = self.transport.send(&url, body).await.map_err(|error| {
-            let advice = if is_post {
-                "check the audit log before you try again"
-            } else {
-                "check --url, or read ZooKeeper directly with --zookeeper"
-            };
-            let cause = error.root_cause();
+        let (status, headers, bytes) =
+            self.transport
+                .send(&url, body, observe)
+                .await
+                .map_err(|error| {
+                    let advice = if is_post {
+                        "check the audit log before you try again"
+                    } else {
+                        "check --url, or read ZooKeeper directly with --zookeeper"
+                    };
+                    let cause = error.root_cause();
 
-            Failure::runtime(format!(
-                "the console at {} does not answer: {cause}; {advice}",
-                self.url
-            ))
-        })?;
+                    Failure::runtime(format!(
+                        "the console at {} does not answer: {cause}; {advice}",
+                        self.url
+                    ))
+                })?;
 
         if let Some(freshness) = read_freshness(&headers) {
             let mut worst = self.freshness.lock();
@@ -616,6 +651,7 @@ impl Transport {
         &self,
         url: &Url,
         body: Option<Payload>,
+        observe: Observer<'_>,
     ) -> anyhow::Result<(StatusCode, HeaderMap, Bytes)> {
         let origin = url.origin().ascii_serialization();
         let request = match &body {
@@ -628,7 +664,7 @@ impl Transport {
         };
         let bytes = body.map(|payload| payload.bytes).unwrap_or_default();
 
-        match self {
+        let (head, body) = match self {
             Self::Remote { http, token } => {
                 let request = request.body(bytes)?.try_into()?;
                 let request = RequestBuilder::from_parts(http.clone(), request);
@@ -638,11 +674,7 @@ impl Transport {
                 };
                 let response = request.timeout(timeout(url)).send().await?;
 
-                Ok((
-                    response.status(),
-                    response.headers().clone(),
-                    response.bytes().await?,
-                ))
+                Response::from(response).map(Body::new).into_parts()
             }
             Self::InProcess { router, .. } => {
                 let peer = ConnectInfo(Peer::in_process());
@@ -654,15 +686,17 @@ impl Transport {
                     .clone()
                     .oneshot(request.body(Body::from(bytes))?)
                     .await?;
-                let (head, body) = response.into_parts();
-
-                Ok((
-                    head.status,
-                    head.headers,
-                    axum::body::to_bytes(body, usize::MAX).await?,
-                ))
+                response.into_parts()
             }
+        };
+
+        let mut pieces = body.into_data_stream();
+        let mut bytes = Vec::new();
+        while let Some(piece) = pieces.try_next().await? {
+            observe(&piece);
+            bytes.extend_from_slice(&piece);
         }
+        Ok((head.status, head.headers, bytes.into()))
     }
 }
 

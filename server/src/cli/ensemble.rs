@@ -4,13 +4,13 @@
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use zooscope_protocol::SessionId;
 use zooscope_protocol::api::request::{ClientHostsRequest, EnsembleRequest};
 use zooscope_protocol::cluster::ensemble::{
     ClientHost, ClientHosts, Ensemble, EnsembleServer, HostSort, WatchCount, WatchedDirectory,
     WatchingSession,
 };
 use zooscope_protocol::cluster::notice::FORCED_COUNT;
+use zooscope_protocol::{SessionId, ZnodePath};
 
 use super::client::{Client, ConnectionFlags, Json};
 use super::table::{cell, table};
@@ -39,7 +39,12 @@ pub(crate) struct EnsembleFlags {
 }
 
 pub(super) async fn show(flags: &EnsembleFlags) -> Result<(), Failure> {
-    let client = Client::connect(&flags.connection, false).await?;
+    // Only the lists of clients and watches need znodes of applications.
+    let focus = match flags.clients || flags.watches {
+        true => ZnodePath::root(),
+        false => ZnodePath::parse("/zookeeper").map_err(anyhow::Error::from)?,
+    };
+    let client = Client::connect_for(&flags.connection, false, None, &focus).await?;
     if client.is_direct() {
         note!("Problems that take a few seconds to confirm are found only with a running console.");
 

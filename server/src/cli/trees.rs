@@ -16,7 +16,7 @@ use zooscope_protocol::{Action, View, ZnodePath};
 
 use super::actions::{ActionFlags, connect_for_action, execute};
 use super::changes::znode_changes;
-use super::client::{Client, ConnectionFlags, from_json};
+use super::client::{Client, ConnectionFlags, Observer, from_json};
 use super::completeness::{CompletenessFlag, Omissions, OrderFlag};
 use super::files::FilesFlags;
 use super::folder::FolderFlag;
@@ -27,7 +27,7 @@ use super::terminal::{Stream, wrap};
 use super::typed_path::TypedPath;
 use super::{Failure, folder, one_line, print};
 use crate::compare::MAX_DEFAULT_ACLS;
-use crate::tree_file::{MAX_FILE_BYTES, Trailer};
+use crate::tree_file::{MAX_FILE_BYTES, TrailerReader};
 
 /// The limit on znodes whose changed lines are shown, because each of them costs a request.
 const MAX_DETAILED_ZNODES: u64 = 100;
@@ -145,9 +145,13 @@ pub(super) async fn export(flags: &ExportFlags) -> Result<(), Failure> {
         ));
     }
 
-    let client = connect(&flags.files, &flags.connection, None).await?;
-    let (file, source) = read_export(&client, &flags.path, flags.acl).await?;
-    let trailer = Trailer::of_file(&file).context("the export is damaged")?;
+    let client = connect(&flags.files, &flags.connection, None, &flags.path).await?;
+    let mut trailer = TrailerReader::default();
+    let (file, source) = read_export(&client, &flags.path, flags.acl, &mut |piece| {
+        trailer.add(piece);
+    })
+    .await?;
+    let trailer = trailer.finish().context("the export is damaged")?;
 
     match &flags.output {
         Some(path) => {
@@ -197,10 +201,11 @@ async fn connect(
     files: &FilesFlags,
     connection: &ConnectionFlags,
     source_cluster: Option<&str>,
+    focus: &ZnodePath,
 ) -> Result<Client, Failure> {
     files.check_at_has_files()?;
     if files.from.is_empty() {
-        return connect_live(connection, source_cluster).await;
+        return connect_live(connection, source_cluster, focus).await;
     }
 
     connection.check_no_server()?;
@@ -210,8 +215,9 @@ async fn connect(
 async fn connect_live(
     connection: &ConnectionFlags,
     source_cluster: Option<&str>,
+    focus: &ZnodePath,
 ) -> Result<Client, Failure> {
-    let client = Client::connect_with_source(connection, false, source_cluster).await?;
+    let client = Client::connect_for(connection, false, source_cluster, focus).await?;
     client.wait_for_mirror().await?;
     Ok(client)
 }
@@ -221,6 +227,7 @@ async fn read_export(
     client: &Client,
     path: &ZnodePath,
     acl: Option<bool>,
+    observe: Observer<'_>,
 ) -> Result<(Bytes, Source), Failure> {
     let request = ExportRequest {
         path: path.clone(),
@@ -230,7 +237,7 @@ async fn read_export(
         allow_incomplete: Some(true),
     };
 
-    let file = client.download(&request).await;
+    let file = client.download(&request, observe).await;
     with_source(client, file).await
 }
 
@@ -274,7 +281,13 @@ async fn open_sides(flags: &DiffFlags) -> Result<Sides, Failure> {
     }
 
     let source_cluster = flags.source_cluster.as_deref();
-    let target = connect(&flags.files, &flags.connection, source_cluster).await?;
+    let source = flags.source.as_ref().unwrap_or(&flags.target);
+    let mut ancestors = std::iter::successors(Some(flags.target.clone()), ZnodePath::parent);
+    let common_top = ancestors
+        .find(|top| source.is_within(top))
+        .unwrap_or_else(ZnodePath::root);
+
+    let target = connect(&flags.files, &flags.connection, source_cluster, &common_top).await?;
     let upload = match &flags.file {
         Some(file) => Some(upload(&target, file, flags.folder).await?.id),
         None => None,
@@ -295,14 +308,14 @@ async fn open_sides_from_files(flags: &DiffFlags) -> Result<Sides, Failure> {
 
     let path = flags.source.as_ref().unwrap_or(&flags.target);
     let source = open(flags.files.at.as_ref()).await?;
-    let (file, source_files) = read_export(&source, path, flags.acl).await?;
+    let (file, source_files) = read_export(&source, path, flags.acl, &mut |_| {}).await?;
 
     let target = match &flags.target_at {
         Some(at) => {
             flags.connection.check_no_server()?;
             open(Some(at)).await?
         }
-        None => connect_live(&flags.connection, None).await?,
+        None => connect_live(&flags.connection, None, &flags.target).await?,
     };
     let upload: Upload = from_json(&target.upload(file.into()).await?)?;
 

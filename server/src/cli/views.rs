@@ -118,7 +118,7 @@ pub(super) async fn render(
         }
         ViewCommand::Ls(root) => {
             let body = read_children(client, &root.path).await?.parse()?;
-            Content::Text(children(&root.path, body.page.items))
+            Content::Text(children(client, &root.path, body.page.items))
         }
         ViewCommand::Stat(znode) => {
             let body = read_node(client, &znode.path, 0).await?;
@@ -130,7 +130,9 @@ pub(super) async fn render(
         }
         ViewCommand::Get(znode) => {
             let path = znode.path.clone();
-            let data = client.download(&NodeDataRequest { path, at: None }).await?;
+            let data = client
+                .download(&NodeDataRequest { path, at: None }, &mut |_| {})
+                .await?;
             Content::Bytes(for_output(&data))
         }
         ViewCommand::Problems {
@@ -739,10 +741,11 @@ fn time_in_state(lock: &Lock, member: &Member, now: Timestamp) -> String {
     }
 }
 
-fn children(parent: &ZnodePath, children: Vec<Child>) -> String {
+fn children(client: &Client, parent: &ZnodePath, children: Vec<Child>) -> String {
     let row = |child: Child| {
         let if_known = |text: String| cell(child.has_stat().then_some(text));
         let left_out = child.left_out.as_ref();
+        let left_out = left_out.filter(|it| client.may_leave_out(&it.path));
         let note = match (child.readable, left_out) {
             (false, _) => " (no read access)",
             (true, Some(_)) => " (left out)",

@@ -65,13 +65,10 @@ pub(super) async fn run(flags: &WatchFlags) -> Result<(), Failure> {
 }
 
 async fn follow(flags: &WatchFlags) -> Result<(), Failure> {
-    let client = Client::connect_for(&flags.connection, &flags.path).await?;
+    let client = Client::connect_for(&flags.connection, false, None, &flags.path).await?;
     let (mut cursor, info) = start(&client, &flags.path).await?;
 
-    let mut blind_spots = BlindSpots {
-        is_focused: client.is_direct() && flags.connection.config.is_none(),
-        ..BlindSpots::default()
-    };
+    let mut blind_spots = BlindSpots::default();
     blind_spots.update(&info);
     announce(&client, &flags.path, &info).await;
 
@@ -316,9 +313,6 @@ fn local_time(at: Timestamp) -> String {
 /// The reasons why events may be missing, as far as they have been reported on the standard error.
 #[derive(Debug, Default)]
 struct BlindSpots {
-    /// Whether this process mirrors only the watched subtree. Left-out subtrees then lie outside
-    /// it, and are not reported.
-    is_focused: bool,
     has_fallback: bool,
     has_left_out_subtrees: bool,
     has_private_znodes: bool,
@@ -343,7 +337,8 @@ impl BlindSpots {
         );
         report_change(
             &mut self.has_left_out_subtrees,
-            (info.has_left_out_subtrees && !self.is_focused).then_some(notice::LEFT_OUT_SUBTREES),
+            info.has_left_out_subtrees
+                .then_some(notice::LEFT_OUT_SUBTREES),
             "Subtrees are no longer left out.",
         );
         report_change(

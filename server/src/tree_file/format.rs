@@ -1,10 +1,9 @@
 //! The lines of the format `zooscope.tree.1`, and their writer.
 
-use std::io::{self, BufRead as _, BufReader, Write};
+use std::io::{self, BufWriter, Write};
 
 use flate2::Compression;
-use flate2::bufread::GzDecoder;
-use flate2::write::GzEncoder;
+use flate2::write::{GzDecoder, GzEncoder};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use zooscope_protocol::action::SetData;
@@ -18,6 +17,7 @@ pub(super) const FORMAT: &str = "zooscope.tree.1";
 /// too long for the reader.
 const MAX_ESCAPED_TEXT_BYTES: usize = SetData::MAX_DATA / 3 * 4;
 const MAX_NAMED_PATHS: usize = 20;
+const BUFFER_BYTES: usize = 64 * 1024;
 
 /// The first line of a file, without its key `format`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -124,10 +124,20 @@ pub(super) struct Checksum {
 #[derive(Default)]
 struct HashWriter(Sha256);
 
+/// Reads the trailer of a compressed file while that arrives, so that the sender and the receiver
+/// work at the same time.
+#[derive(Debug)]
+pub struct TrailerReader(io::Result<GzDecoder<LastLine>>);
+
+/// Keeps only the last line of the text that is written to it.
+#[derive(Debug, Default)]
+struct LastLine(Vec<u8>);
+
 /// Compresses a file in memory, piece by piece.
 #[derive(Debug)]
 pub struct FileWriter {
-    file: GzEncoder<Vec<u8>>,
+    /// The lines are buffered, because each call of the encoder has a fixed cost.
+    file: BufWriter<GzEncoder<Vec<u8>>>,
     has_acls: bool,
     znodes: u64,
     ephemerals: u64,
@@ -201,17 +211,45 @@ impl CountedPaths {
     }
 }
 
-impl Trailer {
-    /// Reads the last line of a compressed file. Fails if the file is not complete.
-    pub fn of_file(file: &[u8]) -> io::Result<Self> {
-        let mut text = BufReader::new(GzDecoder::new(file));
-        let (mut last, mut next) = (Vec::new(), Vec::new());
-        while text.read_until(b'\n', &mut next)? > 0 {
-            std::mem::swap(&mut last, &mut next);
-            next.clear();
-        }
+impl Default for TrailerReader {
+    fn default() -> Self {
+        Self(Ok(GzDecoder::new(LastLine::default())))
+    }
+}
 
-        Ok(serde_json::from_slice(&last)?)
+impl TrailerReader {
+    /// Takes the next piece of the compressed file.
+    pub fn add(&mut self, piece: &[u8]) {
+        if let Ok(decoder) = &mut self.0
+            && let Err(error) = decoder.write_all(piece)
+        {
+            self.0 = Err(error);
+        }
+    }
+
+    /// Returns the trailer. Fails if the file is not complete.
+    pub fn finish(self) -> io::Result<Trailer> {
+        let LastLine(line) = self.0?.finish()?;
+        Ok(serde_json::from_slice(&line)?)
+    }
+}
+
+impl io::Write for LastLine {
+    fn write(&mut self, text: &[u8]) -> io::Result<usize> {
+        let Some((_, before_last)) = text.split_last() else {
+            return Ok(0);
+        };
+
+        let line_break = before_last.iter().rposition(|byte| *byte == b'\n');
+        if line_break.is_some() || self.0.ends_with(b"\n") {
+            self.0.clear();
+        }
+        self.0.extend(&text[line_break.map_or(0, |at| at + 1)..]);
+        Ok(text.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 
@@ -248,7 +286,8 @@ impl FileWriter {
             header: &'a Header,
         }
 
-        let mut file = GzEncoder::new(Vec::new(), Compression::fast());
+        let encoder = GzEncoder::new(Vec::new(), Compression::fast());
+        let mut file = BufWriter::with_capacity(BUFFER_BYTES, encoder);
         file.write_all(&json_line(&FirstLine {
             format: FORMAT,
             header,
@@ -287,7 +326,7 @@ impl FileWriter {
 
     /// Returns the compressed bytes that were produced since the last call.
     pub fn take_output(&mut self) -> Vec<u8> {
-        std::mem::take(self.file.get_mut())
+        std::mem::take(self.file.get_mut().get_mut())
     }
 
     /// Writes the trailer, and returns the rest of the output.
@@ -300,7 +339,7 @@ impl FileWriter {
             children_left_out: self.children_left_out,
         };
         self.file.write_all(&json_line(&trailer)?)?;
-        self.file.finish()
+        self.file.into_inner()?.finish()
     }
 }
 

@@ -91,6 +91,29 @@ fn written_data_is_read_back_exactly() {
 }
 
 #[test]
+fn trailer_is_read_from_pieces_of_any_size() {
+    let mut writer = FileWriter::new(&serde_json::from_str(HEADER).unwrap()).unwrap();
+    let mut file = Vec::new();
+    for number in 0..3_000 {
+        let line = ZnodeLine::new(path(&format!("/a/{number}")));
+        writer.write(&line).unwrap();
+        file.extend(writer.take_output());
+    }
+    file.extend(writer.finish().unwrap());
+
+    let count_znodes = |file: &[u8], size| {
+        let mut reader = TrailerReader::default();
+        file.chunks(size).for_each(|piece| reader.add(piece));
+        reader.finish().ok().map(|trailer| trailer.znodes)
+    };
+    for size in [1, 7, 1_000, file.len()] {
+        assert_eq!(count_znodes(&file, size), Some(3_000), "{size}");
+        assert_eq!(count_znodes(&file[..file.len() - 1], size), None, "{size}");
+        assert_eq!(count_znodes(&file[1..], size), None, "{size}");
+    }
+}
+
+#[test]
 fn invalid_znode_is_refused_with_its_line() {
     use FileDefect::*;
 

@@ -9,6 +9,7 @@ use harness::proxy::Proxy;
 use harness::user::token_config;
 use harness::zookeeper::{self, options, put};
 use harness::{Console, Fixture, Peer, TIMEOUT, data_directory, eventually};
+use regex::Regex;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use zookeeper_client::{Acls, CreateMode};
@@ -271,7 +272,7 @@ async fn source_without_live_events_is_refused() {
 }
 
 #[tokio::test]
-async fn watch_of_one_znode_leaves_other_subtrees_unread() {
+async fn direct_commands_leave_other_subtrees_unread() {
     let server = zookeeper::start(options()).await;
     let client = zookeeper::client(&server.connect()).await;
     for number in 0..20 {
@@ -295,4 +296,23 @@ async fn watch_of_one_znode_leaves_other_subtrees_unread() {
 
     assert!(sent_bytes().await - before < 100_000);
     assert!(!watch.read("messages").contains("left out"));
+
+    put(&client, "/app/copy", b"workers=10").await;
+    for (command, expected) in [
+        ("get /app/config", r"\Aworkers=10\z"),
+        ("stat /", "numChildren +3\n"),
+        ("ls /", r"/app +2 .*\n/other +20 "),
+        ("export /app", "3 saved"),
+        ("diff /app/config /app/copy", "1 the same"),
+        ("ensemble", "standalone"),
+    ] {
+        let before = sent_bytes().await;
+        let line = format!("{command} --zookeeper {}", server.connect());
+        let (code, output) = run_command(&Vec::from_iter(line.split(' '))).await;
+
+        assert_eq!(code, Some(0), "{command}: {output}");
+        assert!(Regex::new(expected).unwrap().is_match(&output), "{output}");
+        assert!(!output.contains("left out"), "{output}");
+        assert!(sent_bytes().await - before < 100_000, "{command}");
+    }
 }
