@@ -1,6 +1,7 @@
 //! The limits for the bodies of requests, and the memory that they take.
 
 use std::io::Write as _;
+use std::time::Duration;
 
 use axum::body::Bytes;
 use flate2::Compression;
@@ -14,6 +15,8 @@ use zooscope_protocol::{Action, RefusalCode};
 
 const KIB: usize = 1024;
 const MIB: usize = 1024 * KIB;
+/// A debug build reads only about 20 MB of an export in a second, and shares its cores.
+const LARGE_BODY_TIMEOUT: Duration = Duration::from_secs(300);
 
 const PLANS: &str = "/api/v1/clusters/test/plans";
 const EXPORT: &str = "/api/v1/clusters/test/export";
@@ -54,7 +57,8 @@ async fn send(user: &ApiClient, method: &str, path: &str, body: impl Into<Bytes>
     let request = user
         .root_request(method, path)
         .headers(user.frontend_headers())
-        .header("content-type", "application/json");
+        .header("content-type", "application/json")
+        .timeout(LARGE_BODY_TIMEOUT);
     user.send(request.body(body.into())).await
 }
 
