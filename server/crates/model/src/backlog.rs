@@ -161,7 +161,7 @@ fn ranked_queue(
 ) -> RankedQueue {
     let sums = total(counted, path);
     let period = (counted.grid.from, counted.grid.end());
-    // A reader who may not see the claims gets no waiting time, and so no explanation.
+    // The explanation needs the waiting time, which is unknown if the claims are hidden.
     let QueueAssessment { explanation, needs } = match waiting_ms(&sums) {
         Some(_) => assess_queue(sources.past, path, period),
         None => QueueAssessment::default(),
