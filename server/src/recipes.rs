@@ -2,6 +2,7 @@
 //! ones are in `recipes.toml` in the data folder.
 
 use std::collections::{BTreeMap, HashMap};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -284,16 +285,15 @@ fn write_file(path: &Path, file: &SavedFile) -> Result<(), FileError> {
 }
 
 fn read_file(path: &Path) -> Result<SavedFile, Error> {
-    let text = match zooscope_host::text::read(path) {
-        Ok(text) => text,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            return Ok(SavedFile::default());
-        }
-        Err(source) => return Err(FileError::new("read", path, source).into()),
-    };
     let invalid = |source| Error::Toml {
         path: path.to_owned(),
         source,
+    };
+    let text = match zooscope_host::text::read(path) {
+        Ok(text) => text,
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(SavedFile::default()),
+        Err(error) if error.kind() == ErrorKind::InvalidData => return Err(invalid(error.into())),
+        Err(source) => return Err(FileError::new("read", path, source).into()),
     };
 
     let mut file: serde_json::Map<_, _> =
