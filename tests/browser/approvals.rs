@@ -26,7 +26,8 @@ async fn open_two_browsers(console: &Console, approver: &str) -> (Browser, Brows
     let ann = Browser::start().await;
     let other = Browser::start().await;
     // An approval card reloads its plan when the znodes change. If the execution caused that
-    // change, the plan no longer exists and the request fails.
+    // change, the plan no longer exists and the request fails. The requester has such a card too.
+    ann.ignore_failed_requests("/plans/");
     other.ignore_failed_requests("/plans/");
 
     open_as(&ann, console, "ann", "lock?path=/two/lock").await;
