@@ -38,6 +38,8 @@ use crate::tree_file::{FileWriter, Header, Omission, ZnodeLine};
 
 /// A chunk of the file is sent as soon as its lines add up to this size.
 const CHUNK_BYTES: usize = 64 * 1024;
+/// The number of znodes that are copied from the revision at once.
+const ZNODES_PER_QUERY: usize = 128;
 
 #[derive(Clone, Copy)]
 struct ExportOptions {
@@ -55,7 +57,8 @@ struct Export {
     pending: VecDeque<StoredZnode>,
     /// The top of the subtree that `next` is in.
     top: ZnodePath,
-    next: Option<StoredZnode>,
+    /// The next znodes to write. The list is empty only at the end of a subtree.
+    next: VecDeque<StoredZnode>,
     with_acls: bool,
     allow_incomplete: bool,
     file: FileWriter,
@@ -126,7 +129,7 @@ async fn export_trees(
         parents: parents_within(&header.path, tops),
         pending,
         top: header.path.clone(),
-        next: None,
+        next: VecDeque::new(),
         with_acls: header.acl,
         allow_incomplete: options.allow_incomplete,
         file,
@@ -236,14 +239,10 @@ impl Export {
                 continue;
             }
 
-            let Some(znode) = self.next.take().or_else(|| self.start_subtree()) else {
+            let Some(znode) = self.next_znode() else {
                 return Ok((self.file.finish()?, None));
             };
 
-            self.next = self.revision.get(&NextStoredQuery {
-                top: &self.top,
-                after: &znode.path,
-            });
             let line = self.read_line(znode).await?;
             if let Some(reason) = line.omission_reason(self.with_acls)
                 && !self.allow_incomplete
@@ -258,10 +257,21 @@ impl Export {
         Ok((self.file.take_output(), Some(self)))
     }
 
-    fn start_subtree(&mut self) -> Option<StoredZnode> {
-        let top = self.pending.pop_front()?;
-        self.top = top.path.clone();
-        Some(top)
+    fn next_znode(&mut self) -> Option<StoredZnode> {
+        let znode = self.next.pop_front().or_else(|| {
+            let top = self.pending.pop_front()?;
+            self.top = top.path.clone();
+            Some(top)
+        })?;
+
+        if self.next.is_empty() {
+            self.next.extend(self.revision.get(&NextStoredQuery {
+                top: &self.top,
+                after: &znode.path,
+                limit: ZNODES_PER_QUERY,
+            }));
+        }
+        Some(znode)
     }
 
     async fn read_line(&self, znode: StoredZnode) -> Result<ZnodeLine, Error> {

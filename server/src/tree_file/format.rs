@@ -144,6 +144,8 @@ pub struct FileWriter {
     left_out: CountedPaths,
     children_left_out: CountedPaths,
     hash: Sha256,
+    /// The buffer for the current line.
+    line: Vec<u8>,
 }
 
 impl ZnodeLine {
@@ -190,7 +192,7 @@ impl ZnodeLine {
         };
 
         match std::str::from_utf8(data) {
-            Ok(text) if escaped_length(text) <= MAX_ESCAPED_TEXT_BYTES => {
+            Ok(text) if fits_json_string(text) => {
                 self.text = Some(text.to_owned());
             }
             _ => self.base64 = Some(Bytes(data.to_vec())),
@@ -288,10 +290,8 @@ impl FileWriter {
 
         let encoder = GzEncoder::new(Vec::new(), Compression::fast());
         let mut file = BufWriter::with_capacity(BUFFER_BYTES, encoder);
-        file.write_all(&json_line(&FirstLine {
-            format: FORMAT,
-            header,
-        })?)?;
+        let format = FORMAT;
+        write_line(&mut file, &FirstLine { format, header })?;
 
         Ok(Self {
             file,
@@ -301,14 +301,16 @@ impl FileWriter {
             left_out: CountedPaths::default(),
             children_left_out: CountedPaths::default(),
             hash: Sha256::new(),
+            line: Vec::new(),
         })
     }
 
     /// Writes the line of a znode, and returns its length before compression.
     pub fn write(&mut self, znode: &ZnodeLine) -> io::Result<usize> {
-        let line = json_line(znode)?;
-        self.file.write_all(&line)?;
-        self.hash.update(&line);
+        self.line.clear();
+        write_line(&mut self.line, znode)?;
+        self.file.write_all(&self.line)?;
+        self.hash.update(&self.line);
 
         self.znodes += 1;
         self.ephemerals += u64::from(znode.session.is_some());
@@ -321,7 +323,7 @@ impl FileWriter {
             self.children_left_out.add(&znode.path);
         }
 
-        Ok(line.len())
+        Ok(self.line.len())
     }
 
     /// Returns the compressed bytes that were produced since the last call.
@@ -338,26 +340,21 @@ impl FileWriter {
             left_out: self.left_out,
             children_left_out: self.children_left_out,
         };
-        self.file.write_all(&json_line(&trailer)?)?;
+        write_line(&mut self.file, &trailer)?;
         self.file.into_inner()?.finish()
     }
 }
 
-/// Returns the length of a text inside a JSON string, where a control character takes up to six
-/// bytes, as in `\u0001`.
-fn escaped_length(text: &str) -> usize {
+/// Whether a text is short enough after escaping, where a control character takes up to six bytes,
+/// as in `\u0001`.
+fn fits_json_string(text: &str) -> bool {
     let length = |byte| match byte {
         b'"' | b'\\' | b'\n' | b'\r' | b'\t' => 2,
         ..b' ' => 6,
         _ => 1,
     };
-    text.bytes().map(length).sum()
-}
-
-fn json_line(value: &impl Serialize) -> io::Result<Vec<u8>> {
-    let mut line = Vec::new();
-    write_line(&mut line, value)?;
-    Ok(line)
+    text.len() <= MAX_ESCAPED_TEXT_BYTES / 6
+        || text.bytes().map(length).sum::<usize>() <= MAX_ESCAPED_TEXT_BYTES
 }
 
 fn write_line(output: &mut impl Write, value: &impl Serialize) -> io::Result<()> {

@@ -450,24 +450,41 @@ impl Tree {
         None
     }
 
-    /// The path that follows another one in the order of [`Self::walk`], at or below `top`.
-    pub fn next_path(&self, top: &ZnodePath, path: &ZnodePath) -> Option<ZnodePath> {
-        // No name is empty, so this finds the first child if `name` is empty.
-        let first_after = |parent: &ZnodePath, name: &str| {
-            self.get(parent)?
-                .children_after(name)
-                .find_map(|(name, _)| parent.child(name).ok())
-        };
+    /// Continues [`Self::subtree`] of `top` after a path within it, which need not exist.
+    pub fn subtree_after<'a>(
+        &'a self,
+        top: &ZnodePath,
+        after: &'a ZnodePath,
+    ) -> impl Iterator<Item = (ZnodePath, &'a Znode)> + use<'a> {
+        // Each directory on the way to `after` is open, with the children that are still to come.
+        // No name is empty, so all children sort after the empty one.
+        let mut open = Vec::new();
+        let mut reached = self.get(top).map(|znode| (top.clone(), znode));
+        for name in after.segments().skip(top.depth()).chain([""]) {
+            let Some((path, znode)) = reached else { break };
+            reached = znode
+                .child(name)
+                .and_then(|child| Some((path.child(name).ok()?, child)));
+            open.push((path, znode.children_after(name)));
+        }
 
-        let ancestors = std::iter::successors(Some(path.clone()), ZnodePath::parent);
-        let next_siblings = ancestors
-            .take_while(|path| path != top)
-            .filter_map(|path| first_after(&path.parent()?, path.name()));
+        std::iter::from_fn(move || {
+            loop {
+                let (parent, children) = open.last_mut()?;
+                let Some((name, znode)) = children.next() else {
+                    open.pop();
+                    continue;
+                };
+                let Ok(path) = parent.child(name) else {
+                    continue;
+                };
 
-        first_after(path, "")
-            .into_iter()
-            .chain(next_siblings)
-            .next()
+                if znode.below.is_some() {
+                    open.push((path.clone(), znode.children_after("")));
+                }
+                return Some((path, znode));
+            }
+        })
     }
 
     fn put_packed(&mut self, path: &ZnodePath, packed: Packed) -> PutResult {

@@ -124,9 +124,11 @@ pub fn search<'a>(
 
     if root.is_break() || search.visit_below(tree.root(), &progress, &last).is_break() {
         // If the search stopped at the last znode of the tree, there is no next page.
-        search.page.next = search
-            .path()
-            .filter(|path| tree.next_path(&ZnodePath::root(), path).is_some());
+        search.page.next = search.path().filter(|path| {
+            tree.subtree_after(&ZnodePath::root(), path)
+                .next()
+                .is_some()
+        });
     }
     search.page
 }

@@ -6,7 +6,7 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::Query;
 use crate::revision::Revision;
-use crate::tree::{Record, Tree};
+use crate::tree::{Record, Tree, Znode};
 use crate::views::search::{SearchQuery, search};
 
 /// Requests the whole tree, which is shared with the revision rather than copied.
@@ -17,11 +17,12 @@ pub struct TreeQuery;
 #[derive(Debug, Clone, Copy)]
 pub struct StoredQuery<'a>(pub &'a ZnodePath);
 
-/// The znode that follows another one at or below `top`: parents first, siblings by name.
+/// Up to `limit` znodes that follow another one at or below `top`: parents first, siblings by name.
 #[derive(Debug, Clone, Copy)]
 pub struct NextStoredQuery<'a> {
     pub top: &'a ZnodePath,
     pub after: &'a ZnodePath,
+    pub limit: usize,
 }
 
 /// The answer to [`StoredQuery`] and [`NextStoredQuery`].
@@ -69,15 +70,16 @@ impl Query for StoredQuery<'_> {
     type Answer = Option<StoredZnode>;
 
     fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
-        stored(revision, self.0.clone())
+        Some(stored((self.0.clone(), revision.tree.get(self.0)?)))
     }
 }
 
 impl Query for NextStoredQuery<'_> {
-    type Answer = Option<StoredZnode>;
+    type Answer = Vec<StoredZnode>;
 
     fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
-        stored(revision, revision.tree.next_path(self.top, self.after)?)
+        let znodes = revision.tree.subtree_after(self.top, self.after);
+        znodes.take(self.limit).map(stored).collect()
     }
 }
 
@@ -97,11 +99,10 @@ impl Query for SearchPageQuery<'_> {
     }
 }
 
-fn stored(revision: &Revision, path: ZnodePath) -> Option<StoredZnode> {
-    let znode = revision.tree.get(&path)?;
-    Some(StoredZnode {
+fn stored((path, znode): (ZnodePath, &Znode)) -> StoredZnode {
+    StoredZnode {
         path,
         record: znode.record(),
         descendants: znode.descendants(),
-    })
+    }
 }

@@ -397,13 +397,17 @@ mod heavy {
         }
 
         #[test]
-        fn next_path_follows_the_order_of_walk(puts in vec((path(), any_record()), 0..40)) {
+        fn subtree_continues_after_any_path(puts in vec((path(), any_record()), 0..40), missing in path()) {
             let mut tree = Tree::default();
             puts.into_iter().for_each(|(path, record)| tree.put_with_ancestors(&path, record));
-            for (top, _) in tree.walk() {
-                let next = std::iter::successors(Some(top.clone()), |path| tree.next_path(&top, path));
-                let walked = tree.walk().map(|(path, _)| path).filter(|path| path.is_within(&top));
-                prop_assert!(next.eq(walked), "{}", top);
+            let paths: Vec<_> = tree.walk().map(|(path, _)| path).chain([missing]).collect();
+
+            for after in &paths {
+                for top in std::iter::successors(Some(after.clone()), ZnodePath::parent) {
+                    let later = tree.subtree(&top).map(|(path, _)| path).filter(|path| path.segments().gt(after.segments()));
+                    let continued = tree.subtree_after(&top, after).map(|(path, _)| path);
+                    prop_assert!(continued.eq(later), "{} after {}", top, after);
+                }
             }
         }
 

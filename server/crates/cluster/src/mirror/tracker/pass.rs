@@ -71,9 +71,9 @@ impl Pass {
     /// wraps around to the root.
     pub(super) fn advance(&mut self, tree: &Tree) {
         let root = ZnodePath::root();
-        let next = tree.next_path(&root, &self.cursor.path);
+        let next = tree.subtree_after(&root, &self.cursor.path).next();
         self.cursor.lap += u64::from(next.is_none());
-        self.cursor.path = next.unwrap_or(root);
+        self.cursor.path = next.map_or(root, |(path, _)| path);
 
         self.ends.retain(|_, end| self.cursor.is_before(end));
     }

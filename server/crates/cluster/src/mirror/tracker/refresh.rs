@@ -91,11 +91,9 @@ impl Refresh {
                         _ => Detail::Stat,
                     };
                     let mut checks = Checks::new(detail, step);
-                    while let Some(added) =
-                        cursor.take_if(|cursor| checks.try_add(&cursor.path, step))
-                    {
-                        *cursor = added.next(&self.goal, step);
-                    }
+                    *cursor = cursor
+                        .take()
+                        .and_then(|cursor| cursor.fill(&mut checks, &self.goal, step));
                     checks.send(lane, step);
                 }
                 Stage::Waiting(time) | Stage::WaitingForListings(time)
@@ -139,17 +137,29 @@ impl Cursor {
         })
     }
 
-    fn next(self, goal: &Goal, step: &Step<'_>) -> Option<Self> {
-        let next = if self.with_leaves {
-            step.tree.next_path(&self.top, &self.path)
-        } else {
-            next_directory(&step.tree, &self.path).filter(|path| path.is_within(&self.top))
-        };
-
-        match next {
-            Some(path) => Some(Self { path, ..self }),
-            None => Self::at_subtree(self.subtree + 1, goal, step),
+    /// Adds znodes to a batch until it is full. Returns the cursor at the first one that is left.
+    fn fill(mut self, checks: &mut Checks, goal: &Goal, step: &Step<'_>) -> Option<Self> {
+        loop {
+            let left = self
+                .paths(&step.tree)
+                .find(|path| !checks.try_add(path, step));
+            match left {
+                Some(path) => return Some(Self { path, ..self }),
+                None => self = Self::at_subtree(self.subtree + 1, goal, step)?,
+            }
         }
+    }
+
+    /// The znodes that are still to check in the current subtree.
+    fn paths<'a>(&'a self, tree: &'a Tree) -> Box<dyn Iterator<Item = ZnodePath> + 'a> {
+        let first = self.path.clone();
+        if self.with_leaves {
+            let rest = tree.subtree_after(&self.top, &self.path);
+            return Box::new(std::iter::once(first).chain(rest.map(|(path, _)| path)));
+        }
+
+        let directories = std::iter::successors(Some(first), |path| next_directory(tree, path));
+        Box::new(directories.take_while(|path| path.is_within(&self.top)))
     }
 }
 
