@@ -66,6 +66,7 @@ pub struct LockRecipe {
 #[derive(Debug, Clone, PartialEq)]
 pub struct ZnodeChange {
     pub path: ZnodePath,
+    /// The earlier record. It has a name only if nothing but the name has changed.
     pub before: Option<RecordedZnode>,
     pub after: Option<RecordedZnode>,
 }
@@ -90,6 +91,14 @@ pub struct RecordedMoment {
     pub locations: BTreeMap<SessionId, Arc<Location>>,
     /// The present lessons. Like the thresholds, lessons are not recorded for each moment.
     pub lessons: Lessons,
+}
+
+/// A record that still lacks its name. Finding the name costs more than all the rest, because it
+/// reads the other znodes of the session.
+struct UnnamedZnode {
+    znode: RecordedZnode,
+    /// The contender or the consumer that the znode stands for.
+    member: Option<Member>,
 }
 
 impl RecordedMoment {
@@ -184,8 +193,17 @@ impl RecordedChanges {
 
     fn of_paths(before: &Revision, after: &Revision, paths: BTreeSet<ZnodePath>) -> Self {
         let change = |path: ZnodePath| {
-            let before = RecordedZnode::at(before, &path);
-            let after = RecordedZnode::at(after, &path);
+            let [old, new] = [before, after].map(|state| UnnamedZnode::at(state, &path));
+            let is_same = old.as_ref().map(|it| &it.znode) == new.as_ref().map(|it| &it.znode);
+
+            let before = old.map(|old| {
+                if is_same {
+                    old.named(before)
+                } else {
+                    old.znode
+                }
+            });
+            let after = new.map(|new| new.named(after));
             (before != after).then_some(ZnodeChange {
                 path,
                 before,
@@ -199,7 +217,7 @@ impl RecordedChanges {
     }
 }
 
-impl RecordedZnode {
+impl UnnamedZnode {
     /// Returns the record for the znode at a path. `None` if the znode is not a claim, and belongs
     /// to neither a lock nor a session.
     fn at(state: &ClusterState, path: &ZnodePath) -> Option<Self> {
@@ -213,11 +231,6 @@ impl RecordedZnode {
         if !is_in_lock && !znode.is_ephemeral() && consumer.is_none() {
             return None;
         }
-
-        // The data of a claim is not recorded, so the name of its consumer must always be.
-        let consumer_name = consumer
-            .as_ref()
-            .map(|consumer| written_name(state, consumer));
 
         let contender = state.contender(path).filter(|_| consumer.is_none());
         let lock = contender.as_ref().map(|(lock, ..)| lock);
@@ -246,21 +259,32 @@ impl RecordedZnode {
             .map(|timeouts| timeouts.since)
             .or(attempts.and_then(FailedAttempts::repeated_since));
 
-        Some(Self {
+        let znode = RecordedZnode {
             record: recorded_part(&znode.record(), is_directory, is_in_lock),
             recipe: recognition(state, path).map(|(recipe, _)| recipe),
             held_since: out_of_turn_since.or(tenure.map(|tenure| tenure.since)),
             stalled_since: stalled.map(|stalled| stalled.since).or(turns_away_since),
             timed_out: timeouts.map_or(0, |timeouts| timeouts.client_count),
-            name: contender
-                .as_ref()
-                .and_then(|(.., member)| recorded_name(state, member))
-                .or(consumer_name),
+            name: None,
             queue: state.queue_by_claim.get(path).cloned(),
             lock: contender
+                .as_ref()
                 .filter(|(.., member)| member.state != MemberState::Present)
-                .map(|(lock, ..)| lock),
-        })
+                .map(|(lock, ..)| lock.clone()),
+        };
+        let member = contender.map(|(.., member)| member).or(consumer);
+        Some(Self { znode, member })
+    }
+
+    /// Completes the record. A contender's name is left out if its data already says it. The data
+    /// of a claim is not recorded, so the name of its consumer must always be.
+    fn named(self, state: &ClusterState) -> RecordedZnode {
+        let is_claim = self.znode.queue.is_some();
+        let name = self.member.and_then(|member| {
+            let name = written_name(state, &member);
+            (is_claim || name.text != member.identity).then_some(name)
+        });
+        RecordedZnode { name, ..self.znode }
     }
 }
 
@@ -364,12 +388,8 @@ impl Revision {
     }
 }
 
-/// Returns the client name to record for a member, or `None` if its own znode contains that name.
-/// Names from locations are recorded separately, by session.
-fn recorded_name(state: &ClusterState, member: &Member) -> Option<RecordedName> {
-    Some(written_name(state, member)).filter(|name| name.text != member.identity)
-}
-
+/// Returns the client name to record for a member. Names from locations are recorded separately, by
+/// session.
 fn written_name(state: &ClusterState, member: &Member) -> RecordedName {
     let name = state.client_names().written_for_member(member);
     let sources = name.as_ref().map(|name| name.sources_beside(&member.path));
