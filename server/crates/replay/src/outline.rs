@@ -2,6 +2,7 @@
 //! of each log.
 
 use std::ops::ControlFlow;
+use std::sync::OnceLock;
 
 use zooscope_protocol::cluster::files::{Certainty, LogMoment};
 use zooscope_protocol::{Timestamp, Zxid};
@@ -30,6 +31,7 @@ pub struct Outline<'a> {
     listing: &'a DirectoryListing,
     /// The first transaction of each log, in the order of zxids.
     starts: Vec<LogMoment>,
+    end: OnceLock<Option<LogMoment>>,
 }
 
 impl<'a> Outline<'a> {
@@ -39,7 +41,11 @@ impl<'a> Outline<'a> {
         let mut starts: Vec<_> = listing.logs().iter().filter_map(start).collect();
         starts.sort_by_key(|start| start.zxid);
 
-        Self { listing, starts }
+        Self {
+            listing,
+            starts,
+            end: OnceLock::new(),
+        }
     }
 
     /// The first transaction.
@@ -47,9 +53,13 @@ impl<'a> Outline<'a> {
         self.starts.first().copied()
     }
 
-    /// Returns the zxid of the last transaction, with the latest time that was logged. It reads
-    /// only the newest log, or all logs if the clock went back between two of them.
+    /// Returns the zxid of the last transaction, with the latest time that was logged. The first
+    /// call reads the newest log, or all logs if the clock went back between two of them.
     pub fn end(&self) -> Option<LogMoment> {
+        *self.end.get_or_init(|| self.read_end())
+    }
+
+    fn read_end(&self) -> Option<LogMoment> {
         let start = if self.is_clock_steady() {
             self.starts.last()
         } else {

@@ -194,7 +194,7 @@ fn report_coverage(covered: Option<(LogMoment, LogMoment)>) {
 impl Period {
     /// Fails if the period ends before it begins, which would look like a time without changes.
     pub(super) fn resolve(flags: &LogFlags, outline: &Outline<'_>) -> Result<Self, Failure> {
-        let end = std::cell::LazyCell::new(|| outline.end().unwrap_or_default().time);
+        let end = || outline.end().unwrap_or_default().time;
         // The user limits either the zxid or the time. The other one keeps the extreme value
         // `open`, which excludes nothing.
         let limit = |at: Option<&Moment>, open: i64| {
@@ -204,7 +204,7 @@ impl Period {
             };
             match at {
                 Some(Moment::Zxid(zxid)) => moment.zxid = *zxid,
-                Some(Moment::Time(time)) => moment.time = time.resolve(*end)?,
+                Some(Moment::Time(time)) => moment.time = time.resolve(end())?,
                 None => {}
             }
             Ok::<_, Failure>(moment)
@@ -216,7 +216,9 @@ impl Period {
         if last.time < first.time {
             return Err(Failure::usage(format!(
                 "--until means {:#}, which is before --since, {:#}; a time of day is the latest one in the files, which end at {:#}",
-                last.time, first.time, *end
+                last.time,
+                first.time,
+                end()
             )));
         }
         if last.zxid < first.zxid {

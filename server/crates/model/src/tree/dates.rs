@@ -38,7 +38,7 @@ impl Znode {
         let mut pending = vec![self];
         std::iter::from_fn(move || {
             let znode = pending.pop()?;
-            pending.extend(znode.children().map(|(_, child)| child));
+            pending.extend(znode.child_map().iter().map(|(_, child)| child.znode()));
             Some(znode)
         })
     }

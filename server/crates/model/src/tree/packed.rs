@@ -249,6 +249,13 @@ impl From<&str> for Name {
     }
 }
 
+impl Name {
+    /// Returns the bytes of the name. This is faster than going through `str`, which checks them.
+    pub(crate) fn as_bytes(&self) -> &[u8] {
+        self.0.name_bytes()
+    }
+}
+
 impl Deref for Name {
     type Target = str;
 

@@ -61,7 +61,7 @@ pub(super) fn classify(
     // The name of a persistent member ends with a digit, or consists of 32 hexadecimal digits, as
     // for kazoo's semaphore leases. Most znodes have neither form. For those, only check whether
     // the znode is a lock by itself.
-    if znode.is_persistent() && !last.is_ascii_digit() && name.len() != 32 {
+    if znode.is_persistent() && !last.is_ascii_digit() && name.as_bytes().len() != 32 {
         return child.lock_znode();
     }
     if let Some(member) = child.zuul_member() {
@@ -470,7 +470,7 @@ impl NamedZnode<'_> {
     /// Classifies a persistent znode that may be a lock by itself: it is named like a lock, and has
     /// never had children.
     fn lock_znode(&self) -> Option<ClassifiedChild> {
-        let is_lock = self.name.ends_with("lock") || self.name.ends_with("Lock");
+        let is_lock = matches!(self.name.as_bytes().last_chunk(), Some(b"lock" | b"Lock"));
         (is_lock && self.znode.stat().children_created() == 0)
             .then(|| self.member(MemberKind::LockZnode, LockMode::Exclusive, 0, 0))
     }
