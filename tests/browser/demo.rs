@@ -9,7 +9,7 @@ use zooscope_demo::Pace;
 use zooscope_protocol::api::{LockBody, Page, QueueBody};
 use zooscope_protocol::stream::view::Deadlock;
 
-use crate::helpers::{PLAN_DIALOG, open_finder, wait_for_focus, wait_until_live};
+use crate::helpers::{PLAN_DIALOG, open_finder, run_command, wait_for_focus, wait_until_live};
 
 /// A script that finds text which is cut off, with or without an ellipsis.
 ///
@@ -272,15 +272,6 @@ async fn hints_commands_and_completion_guide_the_user() {
         .wait_for_text("#found li:first-child", "No results")
         .await;
     browser.close().await;
-}
-
-async fn run_command(browser: &Browser, query: &str, first_row: &str) {
-    open_finder(browser).await;
-    browser.fill("finder", query).await;
-    browser
-        .wait_for_text("#found li:first-child", first_row)
-        .await;
-    browser.press_key(Key::Enter).await;
 }
 
 /// Waits for the demo's workload, and returns one of the sessions in its deadlock.

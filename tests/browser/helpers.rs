@@ -268,3 +268,12 @@ pub(crate) async fn sign_in(browser: &Browser, user: &str) {
     browser.wait_until_gone(SIGN_IN_FORM).await;
     browser.clear_console_errors().await;
 }
+
+pub(crate) async fn run_command(browser: &Browser, query: &str, first_row: &str) {
+    open_finder(browser).await;
+    browser.fill("finder", query).await;
+    browser
+        .wait_for_text("#found li:first-child", first_row)
+        .await;
+    browser.press_key(Key::Enter).await;
+}

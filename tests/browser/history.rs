@@ -13,8 +13,8 @@ use zooscope_protocol::history::{ContentionMap, HistoryStep};
 
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    CONNECTION_STATE, RELEASE_BUTTON, confirm_plan, open_as, open_screen, row_selector,
-    start_with_users, wait_for_focus, wait_until_live,
+    CONNECTION_STATE, NEWEST_TOAST, RELEASE_BUTTON, confirm_plan, open_as, open_screen,
+    row_selector, run_command, start_with_users, wait_for_focus, wait_until_live,
 };
 
 const LOCK: &str = "/app/billing";
@@ -129,8 +129,24 @@ async fn past_is_viewed_by_keyboard() {
     assert_eq!(browser.location().await, format!("/c/{CLUSTER}/locks"));
     assert_eq!(browser.count("[data-testid=time-bar]").await, 0);
 
+    invalid_times_are_explained(&browser, &fixture.console).await;
     type_a_time(&browser, moment).await;
     browser.close().await;
+}
+
+/// Uses an invalid time in a link and in the search. Ends on the live list of locks.
+async fn invalid_times_are_explained(browser: &Browser, console: &Console) {
+    const NOTE: &str = "[data-testid=invalid-time]";
+
+    let link = format!("/c/{CLUSTER}/locks?at=2026-01-31T01:35:00+01:00");
+    browser.open(&console.url(&link)).await;
+    browser.wait_for_texts(NOTE, &["the present", "%2B"]).await;
+    browser.screenshot("invalid-time").await;
+    browser.click("live-button").await;
+    browser.wait_until_gone(NOTE).await;
+
+    run_command(browser, "rewind 31.01.2026", "Rewind 31.01.2026").await;
+    browser.wait_for_text(NEWEST_TOAST, "year first").await;
 }
 
 /// Rewinds by typing a time. The browser must be on the live list of locks.

@@ -12,6 +12,7 @@ use super::FrameDialogs;
 use super::time_bar::typed_moment;
 use crate::app::cluster_switch::route_in;
 use crate::components::copy_page_link;
+use crate::format::Level;
 use crate::pages::tree::TreeDialog;
 use crate::panels::problem::parts::{copy_report, incident_key, scope_page};
 use crate::panels::problem::subject::sole_subject;
@@ -220,11 +221,10 @@ impl Commands {
                 let route = untrack(|| self.router.link(Page::Search));
                 self.router.navigate(route.with("q", &query));
             }
-            Command::Rewind(typed) => {
-                if let Ok(at) = untrack(|| typed_moment(&typed, self.stream.clock)) {
-                    self.rewind.open(at);
-                }
-            }
+            Command::Rewind(typed) => match untrack(|| typed_moment(&typed, self.stream.clock)) {
+                Ok(at) => self.rewind.open(at),
+                Err(reason) => self.toasts.show_message(Level::Warn, reason),
+            },
             Command::GoLive => _ = self.rewind.leave(),
             Command::CopyReport(key) => copy_report(self.router, self.toasts, key),
             Command::CopyLink => copy_page_link(self.toasts),
@@ -397,8 +397,10 @@ fn rewind_offer(query: &str, clock: Clock) -> Option<Offer> {
         typed => (format!("Rewind {typed}"), typed),
     };
 
-    untrack(|| typed_moment(typed, clock)).ok()?;
-    Some(Offer::new(label, Command::Rewind(typed.to_owned())))
+    // After the whole verb, an invalid time is offered too, so that the user learns what is wrong.
+    let is_meant = query.trim().to_lowercase().starts_with("rewind")
+        || untrack(|| typed_moment(typed, clock)).is_ok();
+    is_meant.then(|| Offer::new(label, Command::Rewind(typed.to_owned())))
 }
 
 /// Returns the rest of the query if its first word is `verb` or a prefix of `verb`.

@@ -14,7 +14,7 @@ use crate::components::{
     short_time, span_control, time_axis, time_shapes,
 };
 use crate::format::escape_invisible;
-use crate::router::{Page, Router};
+use crate::router::{MOMENT, Page, Router};
 use crate::state::{
     Clock, ClusterState, OpenProblems, Rewind, Stream, browser_time_ms, shows_files,
     utc_offset_minutes,
@@ -48,6 +48,8 @@ enum Bar {
     /// Only a note is shown, because the URL has a past moment but this page can only show the
     /// present.
     Note,
+    /// The URL has a time that cannot be read.
+    InvalidTime,
     Scrubber,
 }
 
@@ -58,6 +60,7 @@ pub(crate) fn TimeBar() -> impl IntoView {
 
     // The memo keeps the scrubber from being redrawn while the user drags it.
     let bar = Memo::new(move |_| match clock.moment.get() {
+        _ if !router.is_rewound() && !router.query(MOMENT).is_empty() => Bar::InvalidTime,
         _ if !router.is_rewound() => Bar::Hidden,
         None => Bar::Note,
         Some(_) => Bar::Scrubber,
@@ -66,6 +69,7 @@ pub(crate) fn TimeBar() -> impl IntoView {
     dynamic(move || match bar.get() {
         Bar::Hidden => ().into_any(),
         Bar::Note => untrack(live_page_note),
+        Bar::InvalidTime => untrack(invalid_time_note),
         Bar::Scrubber => untrack(time_bar),
     })
 }
@@ -86,6 +90,24 @@ fn live_page_note() -> AnyView {
     view! {
         <div class="time-bar note" data-testid="live-note">
             <p class="grow">{dynamic(note)} " Other pages show " {dynamic(moment)} "."</p>
+            {live_button()}
+        </div>
+    }
+    .into_any()
+}
+
+fn invalid_time_note() -> AnyView {
+    let shown = || match shows_files() {
+        true => "the end of the files",
+        false => "the present",
+    };
+
+    view! {
+        <div class="time-bar note" role="alert" data-testid="invalid-time">
+            <p class="grow">
+                <span class="strong">"The time in this link is invalid."</span>
+                " You see " {dynamic(shown)} ". " {text::LINK_TIME_FORMAT}
+            </p>
             {live_button()}
         </div>
     }

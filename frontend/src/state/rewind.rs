@@ -529,7 +529,7 @@ impl Rewind {
     /// Returns the page to the present. The result is `false` if the page was already live.
     pub(crate) fn leave(self) -> bool {
         let route = self.router.route_untracked();
-        let Some(route) = route.filter(|route| route.rewound_to().is_some()) else {
+        let Some(route) = route.filter(|route| route.get(MOMENT).is_some()) else {
             return false;
         };
 

@@ -14,7 +14,9 @@ pub const PAST_ACTIONS: &str =
     "Actions are disabled in the past. Press L to return to the present.";
 pub const NOTHING_RECORDED: &str = "The recording starts later.";
 pub const TIME_FORMATS: &str =
-    "Enter a time such as 5m, 01:35, yesterday 01:35 or 2026-01-31 01:35.";
+    "Enter a time such as 2026-01-31 01:35, yesterday 01:35, 01:35 or 5m.";
+pub const LINK_TIME_FORMAT: &str =
+    "A link needs a date, a time and a zone, with %2B for the plus sign of an offset.";
 pub const ITEMS_NOT_RECORDED: &str = "An item is recorded when it leaves. See “Left recently”.";
 pub const CLIENTS_RECORDED: &str = "Client addresses are recorded once a minute.";
 pub const CHART_KEYS: &str =
