@@ -611,7 +611,7 @@ async fn command_line_sets_and_lifts_a_mute() {
     for (line, code, text, is_muted) in [
         ("mute /locks/other", 1, "lock:/locks/pay", false),
         ("mute /locks/pay --for 0m", 2, "1m to 7d", false),
-        ("mute /locks/pay --for 2h", 0, "Muted until", true),
+        ("mute /locks/pay/ --for 2h", 0, "Muted until", true),
         ("unmute 1", 0, "Unmuted", false),
     ] {
         let (status, output) = run(line).await;

@@ -328,3 +328,25 @@ async fn first_items(client: &Client, queue: &ZnodePath) -> Result<Vec<ZnodePath
     let items = client.read(&request).await?.page.items;
     Ok(items.into_iter().map(|item| item.path).collect())
 }
+
+#[cfg(test)]
+mod tests {
+    use zooscope_protocol::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn place_takes_a_local_time() {
+        let utc: Timestamp = "2030-01-15T12:00:00Z".parse().unwrap();
+        let local = Timestamp(utc.0 - clock::utc_offset_minutes(utc) * 60_000);
+
+        for (text, time) in [("2030-01-15 12:00", local), ("2030-01-15 13:00 +0100", utc)] {
+            assert_eq!(parse_place(text), Ok(RequeuePlace::Due(Due::At(time))));
+        }
+        assert!(
+            parse_place("15.01.2030")
+                .unwrap_err()
+                .contains("year first")
+        );
+    }
+}

@@ -529,6 +529,10 @@ mod tests {
 
         let error = read(b"read_only = true\n# Caf\xe9\n").err().unwrap();
         assert!(error.contains("`: line 2 is not UTF-8"), "{error}");
+
+        let error = read(br#"data_dir = "C:\Users\ann""#).err().unwrap();
+        assert!(error.contains("needs single quotes"), "{error}");
+        assert!(read(br"data_dir = 'C:\Users\ann'").is_ok());
     }
 
     #[test]
