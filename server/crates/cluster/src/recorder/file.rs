@@ -329,11 +329,13 @@ impl RecordingFile {
             )
         };
 
-        if details(before) == details(after) && before.name == after.name {
+        // `before` may lack its name, so the name is compared with that of the row.
+        let name = self.intern_json(after.name.as_ref())?;
+        let is_renamed = name.is_some() && self.rows.get(&id).is_some_and(|row| row.name != name);
+        if details(before) == details(after) && !is_renamed {
             return Ok(());
         }
 
-        let name = self.intern_json(after.name.as_ref())?;
         if let Some(row) = self.edit(id) {
             if let Some(held) = after.lock.as_ref().or(after.queue.as_ref()) {
                 row.lock = Some(held.clone());

@@ -24,14 +24,21 @@ use crate::test_tree::{TestTree, guid, hex};
 type Znodes = BTreeMap<ZnodePath, RecordedZnode>;
 
 /// Applies recorded changes, and checks that the `before` of each change matches the znode so far.
+/// It must have its name only if that is all that changes.
 pub(crate) fn apply(changes: RecordedChanges, znodes: &mut Znodes) {
+    let unnamed = |znode: &RecordedZnode| RecordedZnode {
+        name: None,
+        ..znode.clone()
+    };
+
     for change in changes.znodes {
-        assert_eq!(
-            znodes.get(&change.path),
-            change.before.as_ref(),
-            "{}",
-            change.path
-        );
+        let known = znodes.get(&change.path);
+        let is_renamed = known.map(unnamed) == change.after.as_ref().map(unnamed);
+        let expected = match is_renamed {
+            true => known.cloned(),
+            false => known.map(unnamed),
+        };
+        assert_eq!(change.before, expected, "{}", change.path);
 
         match change.after {
             Some(znode) => drop(znodes.insert(change.path, znode)),

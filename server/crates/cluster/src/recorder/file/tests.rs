@@ -5,6 +5,7 @@ use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::path::PathBuf;
 
 use zooscope_model::{CountedTurn, LockRecipe, Record, RecordedName, TurnOutcome};
+use zooscope_protocol::fact::NameSources;
 use zooscope_protocol::history::Direction;
 use zooscope_protocol::{Confidence, RecipeNames, Stat, Zxid};
 
@@ -244,6 +245,40 @@ fn hold_on_a_new_directory_takes_less_than_40_bytes() {
 
     let (directory, holder) = (bytes_per_row(true), bytes_per_row(false));
     assert!(directory + holder < 40.0, "{directory} + {holder}");
+}
+
+#[test]
+fn new_data_of_a_member_is_written_only_with_a_new_name() {
+    let path = member(1).path;
+    let member = |data, name: Option<&str>| RecordedZnode {
+        name: name.map(|name| RecordedName {
+            text: Some(name.to_owned()),
+            sources: NameSources::default(),
+        }),
+        ..znode(1, 0, FIRST_SESSION, data)
+    };
+
+    let mut fleet = Fleet::new(0);
+    let mut changed_rows = |before, after| {
+        let (path, after) = (path.clone(), Some(after));
+        let change = ZnodeChange {
+            path,
+            before,
+            after,
+        };
+        fleet.file.change(&change, time(0), true).unwrap();
+        std::mem::take(&mut fleet.file.changed).len()
+    };
+
+    assert_eq!(changed_rows(None, member("1", Some("ann"))), 1);
+    assert_eq!(
+        changed_rows(Some(member("1", None)), member("2", Some("ann"))),
+        0
+    );
+    assert_eq!(
+        changed_rows(Some(member("2", None)), member("3", Some("bob"))),
+        1
+    );
 }
 
 #[test]
