@@ -287,6 +287,32 @@ fn eviction_does_not_reveal_hidden_znodes() {
     );
 }
 
+/// A session with many znodes takes its name from another one if all contenders have the same.
+#[test]
+fn answers_do_not_reveal_that_masked_names_are_equal() {
+    let reader = Visibility {
+        hidden: Vec::new(),
+        masked: vec![PathPattern::parse("/**").unwrap()],
+    };
+    let answers_with = |last_name| {
+        let places = [(0, 2), (1, 2), (1, 2), (1, 2), (0, 2), (0, 3)];
+        let names = ["client", "client", "client", "client", "anna", last_name];
+        let contenders = places.into_iter().zip(names);
+        let scene = Scene {
+            contenders: Vec::from_iter(contenders.map(|((lock, session), name)| Contender {
+                lock: LOCKS[lock],
+                session,
+                identifier: name.to_owned(),
+            })),
+            item: "order".to_owned(),
+            reason: "poison".to_owned(),
+        };
+        answers(&scene.revision(|_, text| text.to_owned()), &reader)
+    };
+
+    assert_eq!(answers_with("anna"), answers_with("bert"));
+}
+
 /// Removes the session id after each masked name. Findings add that id, because masked names cannot
 /// tell clients apart.
 fn without_masked_sessions(sentence: &str) -> String {

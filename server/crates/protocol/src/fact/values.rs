@@ -255,7 +255,13 @@ impl Redact for Client {
         self.znode.redact(reader);
         self.name.redact(reader);
 
-        if !self.name_sources.are_visible_to(reader) {
+        // A name that is already masked stays so if its sources are masked too. Dropping it would
+        // reveal that it has sources, which depends on the masked data.
+        let may_keep = match self.visible_name() {
+            Some(_) => self.name_sources.are_visible_to(reader),
+            None => self.name_sources.0.iter().all(|path| reader.can_see(path)),
+        };
+        if !may_keep {
             self.name = None;
         }
         if self.visible_name().is_none() {
