@@ -59,6 +59,7 @@ TEST = RUST_TEST_THREADS=$(or $(RUST_TEST_THREADS),$(THREADS)) cargo test --lock
 # `make test` needs no root. With HEAVY=1, as in CI, it includes `test-heavy` and uses that build. The tests of these three tiers wait for
 # half of their time, so each core gets two threads.
 test test-actions test-problems: THREADS := $(shell expr $(CORES) \* 2)
+test test-heavy: export PROPTEST_RNG_SEED ?= 1
 test snapshots: CONFIG := $(if $(HEAVY),$(CONFIG))
 test:
 	.ci/install test
