@@ -25,6 +25,9 @@ start=$SECONDS
 CARGO_TARGET_DIR=$work/$name/target cargo install --locked --git "file://$work/$name" --root "$installed/git" zooscope
 echo "== cargo install --git took $((SECONDS - start)) s"
 
+# Cargo would otherwise reuse the finished binary too, and never run its build script in the clone.
+(cd "$name" && cargo clean --locked --release --package zooscope)
+
 start=$SECONDS
 make --directory "$name" install PREFIX="$installed/make"
 echo "== make install took $((SECONDS - start)) s"
