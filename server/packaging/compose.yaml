@@ -1,5 +1,5 @@
 # A ZooKeeper, clients that use it, and the console. The log of the console has the link to open.
-# Missing images of Zooscope are built from source, see docs/install/playground.md.
+# Missing images of Zooscope are built from source, see docs/install/containers.md.
 name: zooscope
 services:
   zookeeper:

@@ -1,5 +1,5 @@
 //! Changes without an event, in a tree that is too large to be read all the time. The times in
-//! `blind-spots.md` are from `ZOOSCOPE_HIDDEN_ZNODES=100000 make soak-hidden-changes`.
+//! `concepts/mirror.md` are from `ZOOSCOPE_HIDDEN_ZNODES=100000 make soak-hidden-changes`.
 
 use std::time::{Duration, Instant};
 

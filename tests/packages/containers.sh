@@ -7,7 +7,9 @@ start_zookeeper
 share() { sed -i '/^volumes/d' containers.conf; echo "volumes = [$(for path; do printf '"%s:%s:ro",' "$path" "$path"; done)]" >>containers.conf; }
 
 share $libraries
-documented install/containers.md >commands.sh
+# The page starts a single console, and then replaces it with the playground.
+playground_start='^podman rm'
+documented install/containers.md | sed "/$playground_start/,\$d" >commands.sh
 bash -eux commands.sh
 shows_locks podman exec zooscope zooscope invite
 test "$(podman logs zooscope 2>&1 | grep -c 'key=')" = 0
@@ -22,7 +24,7 @@ share /lib /lib64 /usr/lib /usr/share/java /usr/share/maven-repo /etc/java*
 image=$(buildah from scratch)
 buildah config --cmd "${zookeeper_command[*]} /data" "$image"
 buildah commit --quiet "$image" zookeeper:3.9
-documented install/playground.md >commands.sh
+documented install/containers.md | sed -n "/$playground_start/,\$p" >commands.sh
 bash -eux commands.sh
 within 60 prints acquired podman logs playground_clients_1
 within 60 prints 'scanned the tree' podman logs playground_console_1

@@ -46,11 +46,11 @@ sh -c "${refusal#*can be read by others; }"
 # Each page builds on those before it. The runbooks come before the sign-in, because they use no token.
 {
   documented install/packages.md
-  documented runbooks/slow-lock.md runbooks/stuck-lock.md runbooks/deadlock.md runbooks/stopped-queue.md
+  documented runbooks/slow-lock.md runbooks/stuck-lock.md runbooks/deadlock.md runbooks/slow-queue.md runbooks/stopped-queue.md
   documented runbooks/zookeeper-unhealthy.md runbooks/console-unhealthy.md
-  documented znodes.md subtrees.md configuration.md
+  documented tasks/znodes.md tasks/configuration.md
   documented install/sign-in.md | sed "1,/$own_start/d"
-  documented scripts.md install/alerts.md install/backup.md install/upgrade.md
+  documented tasks/scripts.md install/alerts.md install/upgrade.md
 } >commands.sh
 cat >>commands.sh <<'END'
 test -z "$(systemd-analyze verify zooscope.service 2>&1)"

@@ -134,7 +134,7 @@ mod tests {
 
     #[test]
     fn documented_examples_have_the_formats_of_their_tools() {
-        let page = std::fs::read_to_string("docs/install/links.md").unwrap();
+        let page = std::fs::read_to_string("docs/tasks/configuration.md").unwrap();
         let blocks = page.split("```toml").skip(1);
         let toml: String = blocks.filter_map(|text| text.split("```").next()).collect();
         let urls = urls(&parse_toml(&toml), &worker("worker-1"));

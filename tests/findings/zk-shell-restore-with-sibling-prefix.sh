@@ -8,7 +8,7 @@
 #
 # Needs pip, and the server of `.ci/install test`. Fails if the behaviour changes.
 set -euo pipefail
-peers=$(cd "$(dirname "$0")/../target/peers" && pwd)
+peers=$(cd "$(dirname "$0")/../../target/peers" && pwd)
 work=$(mktemp -d)
 port=$(python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])')
 

@@ -8,7 +8,7 @@
 #
 # Needs `.ci/install ecosystem`. Fails if the behaviour changes.
 set -euo pipefail
-peers=$(cd "$(dirname "$0")/../target/peers" && pwd)
+peers=$(cd "$(dirname "$0")/../../target/peers" && pwd)
 work=$(mktemp -d)
 port=$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
 
