@@ -55,7 +55,7 @@ sh -c "${refusal#*can be read by others; }"
 cat >>commands.sh <<'END'
 test -z "$(systemd-analyze verify zooscope.service 2>&1)"
 # The audit log has survived the restore and the upgrade.
-curl -f --cacert "$SSL_CERT_FILE" -c /tmp/cookies -H "Origin: $ZOOSCOPE_URL" -H 'X-Zooscope: 1' \
+curl -f --retry 10 --retry-connrefused --cacert "$SSL_CERT_FILE" -c /tmp/cookies -H "Origin: $ZOOSCOPE_URL" -H 'X-Zooscope: 1' \
   --json '{"user": "ann", "password": "correct horse battery"}' "$ZOOSCOPE_URL/api/v1/login"
 curl -f --cacert "$SSL_CERT_FILE" -b /tmp/cookies "$ZOOSCOPE_URL/api/v1/audit?outcome=done" | grep -c 'The worker hangs'
 dpkg --purge zooscope

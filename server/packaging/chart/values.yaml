@@ -74,8 +74,8 @@ resources:
   requests:
     cpu: 100m
   limits:
-    # The console reads this limit, and does not mirror a tree that exceeds it. A million znodes with 64 bytes of data each need about
-    # 270 MiB. Without a request for memory, Kubernetes reserves the whole limit.
+    # The console reads this limit, and does not mirror a tree that exceeds it. See docs/tasks/large-trees.md for its size.
+    # Without a request for memory, Kubernetes reserves the whole limit.
     memory: 1Gi
 
 rbac:
