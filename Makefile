@@ -72,7 +72,7 @@ install:
 	@[ -z "$(PREFIX)" ] || { mkdir -p "$(INSTALL_ROOT)/bin" && [ -w "$(INSTALL_ROOT)/bin" ]; } \
 		|| { echo 'you cannot write to $(INSTALL_ROOT)/bin: choose another PREFIX, or leave it out' >&2; exit 1; }
 	.ci/install install
-	@echo "The first build takes about 30 minutes on 2 cores. This machine has $(CORES)."
+	@echo "The first build is slow: README.md has its time on 2 cores. This machine has $(CORES)."
 	MAKEFLAGS= cargo install --locked --force --path server/crates/main $(if $(PREFIX),--no-track --root "$(INSTALL_ROOT)")
 
 ## test-heavy: run the unit tests that need optimised code
@@ -435,7 +435,7 @@ soak-load: release-for-soak
 	$(TEST) --test integration --test servers -- $(ALONE) reconnect::killed_server load_and_a_rolling_restart
 
 ## bench: measure speed and memory
-# Benchmarks, see tests/bench/README.md. BENCH=scan runs one of them, BENCH=--write updates the table there.
+# Benchmarks, see tests/bench/README.md. BENCH=scan runs one of them. BENCH=--write runs all, and replaces the results there.
 # Fails if a row misses its target.
 bench:
 	.ci/install browser bench

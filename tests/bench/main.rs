@@ -6,6 +6,7 @@ mod table;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Instant;
 
 use harness::scale::{plain_reads, seeded_zookeeper};
 
@@ -45,32 +46,26 @@ fn main() -> ExitCode {
         }
     }
 
+    if update_readme && !selected.is_empty() {
+        eprintln!("the README has one whole run: leave out the rows, or --write");
+        return ExitCode::from(2);
+    }
+
     let machine = table::describe_machine();
+    let start = Instant::now();
     let rows = runtime.block_on(rows::measure(&selected));
     print!("\n{}", table::plain(&rows));
 
-    let introduction = if selected.is_empty() {
-        format!("Measured on {machine}.")
-    } else {
-        format!(
-            "A separate run measured `{}` on {machine}.",
-            selected.join("`, `")
-        )
-    };
-    let mut tables = table::Tables::new(&rows, introduction);
+    let minutes = start.elapsed().as_secs() / 60;
+    let introduction = format!("One run of {minutes} minutes on {machine}.");
+    let tables = table::markdown(&rows, &introduction);
 
     let target =
         std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| PathBuf::from("target"), PathBuf::from);
-    let mut written = std::fs::write(target.join("bench.md"), tables.markdown());
+    let mut written = std::fs::write(target.join("bench.md"), &tables);
     if update_readme {
         let readme = Path::new(env!("CARGO_MANIFEST_DIR")).join("bench/README.md");
-        let replace = |earlier: &str| {
-            if !selected.is_empty() {
-                tables.merge(earlier, &selected, rows::ROWS);
-            }
-            tables.markdown()
-        };
-        written = written.and_then(|()| table::replace_between_markers(&readme, replace));
+        written = written.and_then(|()| table::replace_between_markers(&readme, &tables));
     }
 
     if let Err(error) = written {

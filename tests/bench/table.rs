@@ -6,10 +6,6 @@ use std::{fs, io};
 
 /// The table goes between these lines of a Markdown file.
 const MARKERS: (&str, &str) = ("<!-- bench: begin -->", "<!-- bench: end -->");
-const GOALS_HEADING: &str = "### Goals";
-const LIMITS_HEADING: &str = "### Limits that only guard against regressions";
-const GROWTH_HEADING: &str = "### Growth of commands and pages";
-const MISSED: &str = "MISSED";
 const COLUMNS: [&str; 6] = ["what", "measured", "reference", "ratio", "target", ""];
 
 #[derive(Debug, Clone)]
@@ -29,10 +25,10 @@ pub(crate) struct Row {
 
 #[derive(Debug, Clone)]
 enum TargetKind {
-    /// An original target, which has never been lowered.
+    /// A target that says how fast or small the console should be.
     Goal,
     /// A target that was derived from measurements, and only guards against regressions.
-    Limit { origin: String },
+    Limit { reason: String },
     /// The row has no target for its time. It compares the time on a large cluster with that on a
     /// small one, and is missed only if the work fails.
     Growth,
@@ -75,11 +71,11 @@ impl Row {
         }
     }
 
-    /// Marks the target as a limit. `origin` says in whole sentences where it comes from.
-    pub(crate) fn into_limit(self, origin: impl Into<String>) -> Self {
-        let origin = origin.into();
+    /// Marks the target as a limit. `reason` says in whole sentences why it is no goal.
+    pub(crate) fn into_limit(self, reason: impl Into<String>) -> Self {
+        let reason = reason.into();
         Self {
-            kind: TargetKind::Limit { origin },
+            kind: TargetKind::Limit { reason },
             ..self
         }
     }
@@ -89,11 +85,6 @@ impl Row {
             kind: TargetKind::Growth,
             ..self
         }
-    }
-
-    /// Marks the target as a limit that has replaced a missed goal.
-    pub(crate) fn lowered_from(self, goal: &str, reason: &str) -> Self {
-        self.into_limit(format!("**Goal given up: {goal}.** {reason}"))
     }
 
     /// The row's name, if it missed its target.
@@ -109,7 +100,7 @@ impl Row {
         });
         let verdict = match (&self.kind, self.met) {
             (TargetKind::Goal, true) => "reached",
-            (TargetKind::Goal, false) => MISSED,
+            (TargetKind::Goal, false) => "MISSED",
             (TargetKind::Limit { .. }, true) => "within",
             (TargetKind::Limit { .. }, false) => "EXCEEDED",
             (TargetKind::Growth, true) => "",
@@ -127,93 +118,40 @@ impl Row {
     }
 }
 
-/// The tables of the goals, of the limits and of the growth, as lines of Markdown.
-pub(crate) struct Tables {
-    introduction: String,
-    goals: Vec<String>,
-    limits: Vec<String>,
-    growth: Vec<String>,
-}
-
-impl Tables {
-    pub(crate) fn new(rows: &[Row], introduction: String) -> Self {
-        let mut goals = Vec::new();
-        let mut limits = Vec::new();
-        let mut growth = Vec::new();
-        for row in rows {
-            let argument = row.argument.unwrap_or_default();
-            let line = format!("| `{argument}` | {} |", row.cells().join(" | "));
-            match &row.kind {
-                TargetKind::Goal => goals.push(line),
-                TargetKind::Limit { origin } => limits.push(format!("{line} {origin} |")),
-                TargetKind::Growth => {
-                    let [name, large, small, ratio, ..] = row.cells();
-                    growth.push(format!(
-                        "| `{argument}` | {name} | {small} | {large} | {ratio} |"
-                    ));
-                }
+/// Returns the tables of the goals, of the limits and of the growth.
+pub(crate) fn markdown(rows: &[Row], introduction: &str) -> String {
+    let mut goals = Vec::new();
+    let mut limits = Vec::new();
+    let mut growth = Vec::new();
+    for row in rows {
+        let argument = row.argument.unwrap_or_default();
+        let line = format!("| `{argument}` | {} |", row.cells().join(" | "));
+        match &row.kind {
+            TargetKind::Goal => goals.push(line),
+            TargetKind::Limit { reason } => limits.push(format!("{line} {reason} |")),
+            TargetKind::Growth => {
+                let [name, large, small, ratio, ..] = row.cells();
+                growth.push(format!("| {name} | {small} | {large} | {ratio} |"));
             }
         }
-
-        Self {
-            introduction,
-            goals,
-            limits,
-            growth,
-        }
     }
 
-    /// Keeps the rows that this run did not measure. `earlier` is the output of an earlier
-    /// [`Self::markdown`], and its lines are added unless their argument is `selected`. `order`
-    /// lists all arguments in the order of the table.
-    pub(crate) fn merge(&mut self, earlier: &str, selected: &[String], order: &[&str]) {
-        let (introduction, tables) = earlier.split_once(GOALS_HEADING).unwrap_or_default();
-        let (goals, tables) = tables.split_once(LIMITS_HEADING).unwrap_or_default();
-        let (limits, growth) = tables.split_once(GROWTH_HEADING).unwrap_or((tables, ""));
-        self.introduction = format!("{}\n\n{}", introduction.trim(), self.introduction);
+    let is_missed_goal = |row: &&Row| matches!(row.kind, TargetKind::Goal) && !row.met;
+    let missed = rows.iter().filter(is_missed_goal).count();
+    let reached = goals.len() - missed;
 
-        for (lines, table) in [
-            (&mut self.goals, goals),
-            (&mut self.limits, limits),
-            (&mut self.growth, growth),
-        ] {
-            let kept = table.lines().filter(|line| {
-                argument_of(line)
-                    .is_some_and(|argument| selected.iter().all(|name| name != argument))
-            });
-            lines.extend(kept.map(str::to_owned));
-
-            // The sort must be stable, because a name such as "the same: peak memory" refers to the
-            // row above.
-            lines.sort_by_key(|line| {
-                order
-                    .iter()
-                    .position(|name| argument_of(line) == Some(*name))
-            });
-        }
-    }
-
-    pub(crate) fn markdown(&self) -> String {
-        let columns = COLUMNS.join(" | ");
-        let rule = "---|".repeat(COLUMNS.len() + 1);
-        let goals = self.goals.join("\n");
-        let limits = self.limits.join("\n");
-        let growth = self.growth.join("\n");
-
-        let missed = goals.matches(MISSED).count();
-        let reached = self.goals.len() - missed;
-        format!(
-            "{}\n\n\
-             {GOALS_HEADING}: {reached} reached, {missed} missed\n\n| row | {columns} |\n|{rule}\n{goals}\n\n\
-             {LIMITS_HEADING}\n\n| row | {columns} | origin of the limit |\n|{rule}---|\n{limits}\n\n\
-             {GROWTH_HEADING}\n\n| row | what | small | large | ratio |\n|---|---|---|---|---|\n{growth}\n",
-            self.introduction
-        )
-    }
-}
-
-fn argument_of(line: &str) -> Option<&str> {
-    line.strip_prefix("| `")?.split('`').next()
+    let columns = COLUMNS.join(" | ");
+    let rule = "---|".repeat(COLUMNS.len() + 1);
+    let [goals, limits, growth] = [goals, limits, growth].map(|lines| lines.join("\n"));
+    format!(
+        "{introduction}\n\n\
+         ### Goals: {reached} reached, {missed} missed\n\n\
+         | row | {columns} |\n|{rule}\n{goals}\n\n\
+         ### Limits that only guard against regressions\n\n\
+         | row | {columns} | why it is a limit |\n|{rule}---|\n{limits}\n\n\
+         ### Growth of commands and pages\n\n\
+         | what | small | large | ratio |\n|---|---|---|---|\n{growth}\n"
+    )
 }
 
 pub(crate) fn plain(rows: &[Row]) -> String {
@@ -240,23 +178,16 @@ pub(crate) fn plain(rows: &[Row]) -> String {
     })
 }
 
-/// Replaces the text between the [`MARKERS`] of a file. `replace` gets the current text, and
-/// returns the new one.
-pub(crate) fn replace_between_markers(
-    file: &Path,
-    replace: impl FnOnce(&str) -> String,
-) -> io::Result<()> {
+/// Replaces the text between the [`MARKERS`] of a file.
+pub(crate) fn replace_between_markers(file: &Path, table: &str) -> io::Result<()> {
     let text = fs::read_to_string(file)?;
     let begin = text.find(MARKERS.0).map(|at| at + MARKERS.0.len());
     let end = text.find(MARKERS.1);
     match begin.zip(end) {
-        Some((begin, end)) if begin <= end => {
-            let table = replace(&text[begin..end]);
-            fs::write(
-                file,
-                format!("{}\n\n{table}\n{}", &text[..begin], &text[end..]),
-            )
-        }
+        Some((begin, end)) if begin <= end => fs::write(
+            file,
+            format!("{}\n\n{table}\n{}", &text[..begin], &text[end..]),
+        ),
         _ => Err(io::Error::other(format!(
             "{} has no markers for the table: add the lines `{}` and `{}`",
             file.display(),

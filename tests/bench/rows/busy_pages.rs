@@ -51,10 +51,7 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
             "at most 1 in 1,000",
             pages.frames.over_50_ms * 1_000 <= pages.frames.count,
         )
-        .lowered_from(
-            "no such frame",
-            "The browser shares two cores with the load. The same frontend had 0 to 12 from run to run.",
-        ),
+        .into_limit("The browser shares two cores with the load, so single frames can be late."),
         row(
             "memory of the list, before and after",
             format_heap(&pages),
@@ -67,10 +64,7 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
             "at most 1.5 s",
             pages.throttled_lag <= MAX_LAG,
         )
-        .lowered_from(
-            "1 s",
-            "It follows the speed of the machine. The same frontend took 0.5 to 1.3 s from run to run.",
-        ),
+        .into_limit("The lag follows the speed of the machine."),
     ])
 }
 

@@ -25,11 +25,11 @@ const MOMENTS: usize = 20;
 const MIN_LOAD_SHARE: f64 = 0.97;
 /// The default memory limit of the console's container.
 const MAX_MEMORY_BYTES: u64 = 1 << 30;
-const LIMIT_ORIGIN: &str =
-    "Derived from the costs of a console that read the whole tree all the time.";
-const REPLIES_LIMIT_ORIGIN: &str = "Derived from the replies before the slow search of the leaves: a tenth when quiet, four fifths with churn, and no more when busy.";
-const LEFT_OVER_LIMIT_ORIGIN: &str = "Half of what a console took that followed every lock. A restart also empties the list of the last 20,000 events.";
-const PROCESSOR_LIMIT_ORIGIN: &str =
+const LIMIT_REASON: &str = "The cost follows the load, and has no reference.";
+const REPLIES_LIMIT_REASON: &str =
+    "The replies include the search for private znodes, which any write keeps running.";
+const LEFT_OVER_LIMIT_REASON: &str = "A restart also empties the list of the last 20,000 events.";
+const PROCESSOR_LIMIT_REASON: &str =
     "Processor time depends on the machine, so the server is the reference.";
 
 #[derive(Clone, Copy)]
@@ -79,7 +79,7 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     let idle = Phase::new(DEFAULT_VERSION, "idle", idle);
     let busy = Phase::new(DEFAULT_VERSION, "busy", busy);
     let churn = Phase::new(DEFAULT_VERSION, "busy with churn", churn);
-    // Each number is a limit in the unit of its quantity. The constants that end in `LIMIT_ORIGIN`
+    // Each number is a limit in the unit of its quantity. The constants that end in `LIMIT_REASON`
     // say where the limits come from.
     let mut rows = vec![
         idle.limit_row(SENT, 66),
@@ -163,7 +163,7 @@ pub(super) async fn left_over_locks() -> Result<Vec<Row>, Box<dyn Error>> {
             "at most 2.5",
             ratio <= 2.5,
         )
-        .into_limit(LEFT_OVER_LIMIT_ORIGIN)
+        .into_limit(LEFT_OVER_LIMIT_REASON)
         .with_reference(format_mebibytes(restarted_bytes), Some(ratio)),
     ])
 }
@@ -252,12 +252,12 @@ impl Phase {
             format!("at most {} {}", format_count(limit), quantity.unit),
             flaw(&self.costs).is_none() && (quantity.value)(&self.costs) <= limit as f64,
         )
-        .into_limit(LIMIT_ORIGIN)
+        .into_limit(LIMIT_REASON)
     }
 
     fn replies_row(&self, limit: usize) -> Row {
         self.limit_row(REPLIES, limit)
-            .into_limit(REPLIES_LIMIT_ORIGIN)
+            .into_limit(REPLIES_LIMIT_REASON)
     }
 
     fn processor_row(&self) -> Row {
@@ -270,7 +270,7 @@ impl Phase {
             "at most 1",
             flaw(&self.costs).is_none() && ratio <= 1.0,
         )
-        .into_limit(PROCESSOR_LIMIT_ORIGIN)
+        .into_limit(PROCESSOR_LIMIT_REASON)
         .with_reference(format!("{server:.1} {}", PROCESSOR.unit), Some(ratio))
     }
 }

@@ -17,7 +17,8 @@ use crate::table::Row;
 /// znodes, which is the limit of an undo.
 const DIRECTORIES: usize = 123;
 const MIRROR_COSTS: &str = "The mirror reads each new znode on the same two cores, and a job waits for it. The reference does neither.";
-const COPY_COSTS: &str = "Later 3.5, as for an import. A copy also reads each source again before its batch, and runs gave 3.2 to 3.7.";
+const COPY_COSTS: &str =
+    "A copy has the costs of an import, and also reads each source again before its batch.";
 
 pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     // The tree has a tenth of the usual number of znodes. Each directory counts as one of them, so
@@ -43,7 +44,7 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
             times.plain_creates,
             3.5,
         )
-        .lowered_from("1.5", MIRROR_COSTS)
+        .into_limit(MIRROR_COSTS)
     };
 
     Ok(vec![
@@ -63,7 +64,7 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
             times.plain_creates,
             4.0,
         )
-        .lowered_from("1.5", COPY_COSTS),
+        .into_limit(COPY_COSTS),
         row(
             "copy with the ACLs",
             "plain transactions and a `getACL` for each",
@@ -71,7 +72,7 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
             times.plain_creates + times.acl_reads,
             2.0,
         )
-        .lowered_from("1.5", MIRROR_COSTS),
+        .into_limit(MIRROR_COSTS),
     ])
 }
 
