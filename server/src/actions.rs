@@ -23,7 +23,7 @@ pub use plan::passwords::digest_id;
 pub use review::Reviews;
 pub use review::state::Verdict;
 pub use run::Runner;
-pub use run::executor::resolve_open_actions;
+pub use run::open_action::resolve_open_actions;
 
 use std::sync::Arc;
 

@@ -3,10 +3,12 @@
 
 mod acl;
 mod commit_marker;
-pub(super) mod executor;
+mod executor;
 mod items;
 mod job;
 mod job_session;
+pub(super) mod open_action;
+mod outcome;
 mod pacing;
 mod removal_marker;
 mod snapshots;
@@ -22,7 +24,7 @@ use zooscope_protocol::action::operation::{self as api, ExecutionBody};
 use zooscope_protocol::action::refusal::{ExecutionRefusal, OperationRefusal};
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::fact::{Statement, Verbatim};
-use zooscope_protocol::{Outcome, Plan, Refusal, ZnodePath};
+use zooscope_protocol::{Action, Outcome, Plan, Refusal, ZnodePath};
 
 use self::executor::Execution;
 use self::items::run_items;
@@ -242,5 +244,13 @@ async fn with_final_outcome(caller: &Caller, result: ExecutionResult) -> Executi
             }
         }
         _ => result,
+    }
+}
+
+/// Returns the action itself, or for a batch its first action, which stands for all of them.
+fn single_action(action: &Action) -> &Action {
+    match action {
+        Action::Batch(batch) => batch.actions.first().unwrap_or(action),
+        _ => action,
     }
 }

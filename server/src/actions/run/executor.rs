@@ -9,7 +9,6 @@
 //!
 //! The calls of [`reach`] are failpoints, at which tests pause the execution.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -21,30 +20,29 @@ use zooscope_host::failpoint::reach;
 use zooscope_model::{
     CommitMarker, ReleasedHolder, Revision, is_item_free, marker_of_plan, plan_following, views,
 };
-use zooscope_protocol::action::audit::{AuditDetail, AuditEntry, AuditIdentity, AuditOutcome};
+use zooscope_protocol::action::audit::{AuditDetail, AuditEntry, AuditIdentity};
 use zooscope_protocol::action::refusal::{AccessRefusal, ExecutionRefusal};
 use zooscope_protocol::action::{ExecutionResult, ExpectedZnode, SetData};
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::history::item_history::ItemAction;
 use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, RevisionId, Step, ZnodePath};
 
-use super::acl::{AclChange, replace_acls, resolve_acls};
-use super::commit_marker::{self, MARKER_LIFETIME_MS};
+use super::acl::{AclChange, replace_acls};
 use super::job_session::JobSession;
+use super::open_action::OpenAction;
+use super::outcome::record_result;
 use super::removal_marker::RemovalMarkers;
 use super::snapshots::snapshots;
 use super::transaction::{Commit, CommitResult, Failure, Transaction, VerifiedZnodes, read_znodes};
+use super::{commit_marker, single_action};
 use crate::access::Permit;
 use crate::access::permission::affected_paths;
 use crate::actions::caller::Caller;
 use crate::actions::digest_key::without_undo;
 use crate::actions::landmarks::read_landmarks;
-use crate::actions::session::{SESSION_TIMEOUT, open_session};
-use crate::app::{App, MirroredCluster};
-use crate::audit::{AuditError, event_note, event_paths, new_action, recorded_plan, user_name};
+use crate::actions::session::open_session;
+use crate::audit::new_action;
 use crate::clock;
-use crate::config::Cluster;
 
 /// How long a request tries to find out an unknown outcome before it leaves that to a background
 /// task.
@@ -443,45 +441,61 @@ impl Execution {
             result = session.commit(&transaction.writes).await;
         }
 
-        match result {
-            Ok(created) => {
-                announcement.created = Some(created.clone());
-                drop(announcement);
-                if has_marker {
-                    self.marker_paths = removals.paths().chain([marker_path]).collect();
-                }
-                reach("committed").await;
+        let created = result
+            .map_err(|error| self.failure_of(error, &transaction, marker_index, has_marker))?;
 
-                // Delete expired markers in the background. A job does that only once.
-                let is_due = match &self.job_session {
-                    Some(job) => job.begin_pruning(caller).await,
-                    None => true,
-                };
-                if is_due {
-                    let session = session.clone();
-                    let audit_id = entry.audit_id.clone();
-                    tokio::spawn(async move { commit_marker::prune(&session, &audit_id).await });
-                }
+        announcement.created = Some(created.clone());
+        drop(announcement);
+        if has_marker {
+            self.marker_paths = removals.paths().chain([marker_path]).collect();
+        }
+        reach("committed").await;
 
-                Ok(Commit {
-                    created: transaction.created_paths(plan, created),
-                    ..Commit::default()
-                })
-            }
+        self.prune_markers(session, caller).await;
+        Ok(Commit {
+            created: transaction.created_paths(plan, created),
+            ..Commit::default()
+        })
+    }
+
+    /// Decides whether a failed commit was refused or has an unknown outcome. `marker_index` is the
+    /// position that the commit marker had in the transaction.
+    fn failure_of(
+        &self,
+        error: CommitError,
+        transaction: &Transaction,
+        marker_index: Option<usize>,
+        has_marker: bool,
+    ) -> Failure {
+        match error {
             // The commit marker already exists, so an earlier request with the same idempotency key
             // has sent this transaction. The outcome is found out from the data of that marker.
-            Err(CommitError::Refused {
+            CommitError::Refused {
                 index,
                 source: Error::NodeExists,
-            }) if Some(index) == marker_index => Err(Failure::Unknown { has_marker }),
-            Err(CommitError::Refused { index, source }) => {
-                Err(transaction.refusal(plan, index, &source))
+            } if Some(index) == marker_index => Failure::Unknown { has_marker },
+            CommitError::Refused { index, source } => {
+                transaction.refusal(&self.plan, index, &source)
             }
-            Err(CommitError::Failed(error)) if error.is_refusal() => Err(error.into()),
-            Err(CommitError::Failed(error)) => {
-                tracing::warn!(audit_id = entry.audit_id, error = %error_chain(&error), "the outcome is unknown");
-                Err(Failure::Unknown { has_marker })
+            CommitError::Failed(error) if error.is_refusal() => error.into(),
+            CommitError::Failed(error) => {
+                tracing::warn!(audit_id = self.entry.audit_id, error = %error_chain(&error), "the outcome is unknown");
+                Failure::Unknown { has_marker }
             }
+        }
+    }
+
+    /// Deletes expired markers in the background. A job does that only once.
+    async fn prune_markers(&self, session: &SessionHandle, caller: &Caller) {
+        let is_due = match &self.job_session {
+            Some(job) => job.begin_pruning(caller).await,
+            None => true,
+        };
+
+        if is_due {
+            let session = session.clone();
+            let audit_id = self.entry.audit_id.clone();
+            tokio::spawn(async move { commit_marker::prune(&session, &audit_id).await });
         }
     }
 
@@ -659,281 +673,8 @@ fn was_created(revision: &Revision, plan: &Plan, created: &ZnodePath) -> bool {
     })
 }
 
-/// An action whose outcome is not known, because the connection was lost or the server crashed.
-struct OpenAction {
-    entry: AuditEntry,
-    /// The plan of the action, or `None` if the plan in the audit log cannot be parsed.
-    plan: Option<Plan>,
-    has_marker: bool,
-}
-
-impl OpenAction {
-    /// Finds out the outcome in a background task, and records it.
-    fn resolve_later(self, app: &App, cluster: &MirroredCluster) {
-        let app = app.clone();
-        let cluster = cluster.clone();
-        app.tasks.clone().spawn(async move {
-            // If the server stops first, `resolve_open_actions` tries again after the next start.
-            if let Some(result) = app
-                .stop
-                .run_until_cancelled(self.resolve_in_same_tree(&app, &cluster.config))
-                .await
-            {
-                record_result(&app, &cluster, &self.entry, self.plan.as_ref(), &result).await;
-            }
-        });
-    }
-
-    /// Finds out the outcome, and starts over whenever the settings of the clusters change. Gives
-    /// up if the cluster was removed or now points to another tree, because the marker would not be
-    /// there.
-    async fn resolve_in_same_tree(&self, app: &App, original: &Cluster) -> CommitResult {
-        let mut changes = app.clusters.subscribe();
-        let is_same_tree = |cluster: &MirroredCluster| {
-            let connect = &cluster.config.action_access.connect;
-            connect.names_same_tree(&original.action_access.connect)
-        };
-
-        while let Some(cluster) = app.cluster(&original.name).filter(is_same_tree) {
-            tokio::select! {
-                result = self.resolve_in_same_ensemble(&cluster), if !cluster.config.read_only => return result,
-                _ = changes.changed() => {}
-            }
-        }
-        Err(Failure::Undecidable)
-    }
-
-    /// Finds out the outcome, unless the ensemble was replaced since the action. After a restart,
-    /// the same address may lead to another ZooKeeper than the one that got the transaction.
-    async fn resolve_in_same_ensemble(&self, cluster: &MirroredCluster) -> CommitResult {
-        if cluster.same_ensemble_since().await > self.entry.at {
-            return Err(Failure::Undecidable);
-        }
-        self.resolve(&cluster.config).await
-    }
-
-    /// Finds out the outcome, and retries until ZooKeeper answers.
-    async fn resolve(&self, cluster: &Cluster) -> CommitResult {
-        let mut pause = Duration::from_millis(100);
-        loop {
-            let error = match self.try_resolve(cluster).await {
-                Ok(result) => return result,
-                Err(error) => error_chain(&error),
-            };
-            tracing::warn!(audit_id = self.entry.audit_id, %error, "cannot find out the outcome yet");
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(Duration::from_secs(5));
-        }
-    }
-
-    /// Makes one attempt to find out the outcome. An outer error means that ZooKeeper could not be
-    /// asked.
-    ///
-    /// For ACL changes, the ACL versions show the outcome. For a transaction, its commit marker
-    /// does. Without a marker, the deleted znodes give a likely outcome.
-    async fn try_resolve(&self, cluster: &Cluster) -> Result<CommitResult, Error> {
-        let session = SessionHandle::open_writable(&cluster.action_access, SESSION_TIMEOUT).await?;
-        if let Some(changes) = self.plan.as_ref().and_then(AclChange::all_of) {
-            return resolve_acls(&session, &changes).await;
-        }
-        if self.has_marker {
-            let was_committed =
-                commit_marker::was_committed(&session, &self.entry.audit_id).await?;
-            return Ok(if was_committed {
-                Ok(Commit::default())
-            } else {
-                Err(Failure::refused(ExecutionRefusal::NotCommitted))
-            });
-        }
-
-        // A transaction deletes all of its znodes or none, so one that still exists shows a
-        // failure. A plan that deletes nothing leaves no such evidence.
-        let Some(plan) = self
-            .plan
-            .as_ref()
-            .filter(|plan| plan.work.deleted_znodes().next().is_some())
-        else {
-            return Ok(Err(Failure::Undecidable));
-        };
-
-        session.sync().await?;
-        for ExpectedZnode { path, czxid, .. } in plan.work.deleted_znodes() {
-            let still_exists = match session.stat(path).await {
-                Ok(stat) => stat.is_some_and(|stat| stat.czxid == *czxid),
-                Err(Error::NoAuth) => true,
-                Err(error) => return Err(error),
-            };
-            if still_exists {
-                return Ok(Err(Failure::refused(
-                    ExecutionRefusal::LikelyNotCommitted { path: path.into() },
-                )));
-            }
-        }
-
-        Ok(Ok(Commit {
-            warning: Some(AuditDetail::OutcomeLikely),
-            ..Commit::default()
-        }))
-    }
-}
-
-/// Records how an execution ended in the audit log, the journal and the metrics. Returns whether
-/// the audit log has the outcome.
-async fn record_result(
-    app: &App,
-    cluster: &MirroredCluster,
-    entry: &AuditEntry,
-    plan: Option<&Plan>,
-    result: &CommitResult,
-) -> bool {
-    let (outcome, detail, created) = match result {
-        Ok(commit) => {
-            let gone = commit.gone.map(|gone| match gone {
-                true => AuditDetail::HolderReleased,
-                false => AuditDetail::HolderKeptLock,
-            });
-            let created = commit.created.first().map(|(_, new)| new);
-            let unreadable = plan.and_then(|plan| plan.work.unreadable_znode());
-            let unsaved = unreadable.map(|_| AuditDetail::NothingSaved);
-            let progress = entry.detail.as_ref().and_then(Statement::fact);
-            let progress = progress.filter(|fact| matches!(fact, AuditDetail::JobAdvanced { .. }));
-            let detail = commit.caveat().or(gone).or(unsaved).or(progress.cloned());
-            let detail = detail.or_else(|| {
-                app.audit
-                    .release_detail(plan?, |session| cluster.client_address(session))
-            });
-            (Outcome::Done, detail, created)
-        }
-        Err(Failure::Refused { refusal, .. }) => {
-            let refusal = refusal.clone();
-            (
-                Outcome::Refused,
-                Some(AuditDetail::Refused { refusal }),
-                None,
-            )
-        }
-        Err(Failure::Unknown { .. }) => (Outcome::Unknown, Some(AuditDetail::OutcomePending), None),
-        Err(Failure::Undecidable) => (Outcome::Unknown, Some(AuditDetail::OutcomeUnknowable), None),
-    };
-    let outcome = AuditOutcome::from(outcome);
-    app.metrics.count_action(entry, outcome);
-
-    let detail = detail.map(Statement::from);
-    let note = match outcome {
-        AuditOutcome::Done => event_note(entry, Some(outcome), entry.detail.as_ref()),
-        _ => event_note(entry, Some(outcome), detail.as_ref()),
-    };
-    let paths = event_paths(entry, plan);
-    for path in &paths {
-        cluster.record_action(path.clone(), note.clone());
-    }
-
-    // The recorder, which writes the history of locks and queues, decides within a second why a
-    // hold has ended. It therefore learns of the deletions first, because writing to the audit log
-    // can take longer.
-    if result.is_ok()
-        && let Some(plan) = plan
-    {
-        record_removals(cluster, entry, plan, &paths);
-    }
-
-    let skipped = result.iter().flat_map(|commit| &commit.skipped);
-    let unchanged = skipped.map(|(path, _)| path.clone()).collect();
-    let is_recorded = app
-        .audit
-        .conclude_action(entry, outcome, detail, created, unchanged)
-        .await;
-
-    for path in &paths {
-        cluster.add_action_to_incidents(path);
-    }
-    is_recorded
-}
-
-/// Tells the recorder and the incidents which znodes a successful action has deleted, and which
-/// holds it has ended by force.
-fn record_removals(
-    cluster: &MirroredCluster,
-    entry: &AuditEntry,
-    plan: &Plan,
-    paths: &[ZnodePath],
-) {
-    let action = ItemAction {
-        kind: single_action(&plan.work.action).kind(),
-        user: user_name(entry).map(str::to_owned),
-    };
-    for znode in plan.work.deleted_znodes() {
-        cluster.record_removal(znode, action.clone());
-    }
-
-    let revoked = match &plan.work.action {
-        Action::Revoke(target) => Some(target.czxid),
-        _ => None,
-    };
-    cluster.record_forced_ends(
-        plan.work
-            .deleted_znodes()
-            .map(|znode| znode.czxid)
-            .chain(revoked),
-    );
-
-    // Normally only a deleted znode at one of the action's own `paths` counts as a release. Giving
-    // back an item deletes the consumer's claim instead, which has another path, so there every
-    // deleted znode counts.
-    let is_return = matches!(plan.work.action, Action::GiveBack(_));
-    let paths: HashSet<&ZnodePath> = paths.iter().collect();
-    let deleted = plan.work.deleted_znodes();
-    for znode in deleted.filter(|znode| is_return || paths.contains(&znode.path)) {
-        cluster.add_release_to_incidents(znode, user_name(entry));
-    }
-}
-
-/// Finds out the outcomes of actions that were interrupted by a crash of the server.
-pub async fn resolve_open_actions(app: &App) -> Result<(), AuditError> {
-    app.audit.close_open_events().await?;
-    // Finding out an outcome can create a marker, which a read-only console must not do.
-    if app.config.read_only {
-        return Ok(());
-    }
-
-    for intent in app.audit.open_actions().await? {
-        let Some(cluster) = app.cluster(&intent.cluster) else {
-            let audit_id = &intent.audit_id;
-            let cluster = &intent.cluster;
-            tracing::warn!(
-                audit_id,
-                cluster,
-                "an outcome stays unknown, because the cluster is no longer configured"
-            );
-            continue;
-        };
-
-        let plan = recorded_plan(&intent);
-
-        // The marker of an old action may have been pruned, so its absence would prove nothing.
-        let has_marker = intent.has_marker == Some(true)
-            && intent.at.millis_until(clock::now()) < MARKER_LIFETIME_MS;
-        OpenAction {
-            entry: intent,
-            plan,
-            has_marker,
-        }
-        .resolve_later(app, &cluster);
-    }
-
-    Ok(())
-}
-
 /// Whether an action is a replay, which moves dead letters back into their queue. The deleted dead
 /// letters are not saved for an undo, because their data lives on in the queue.
 fn returns_items(action: &Action) -> bool {
     matches!(single_action(action), Action::Replay(_))
-}
-
-/// Returns the action itself, or for a batch its first action, which stands for all of them.
-fn single_action(action: &Action) -> &Action {
-    match action {
-        Action::Batch(batch) => batch.actions.first().unwrap_or(action),
-        _ => action,
-    }
 }
