@@ -15,6 +15,7 @@ mod application_secrets;
 mod audit_damage;
 pub mod authenticator;
 pub mod authorizer;
+pub mod cookies;
 pub mod freeze;
 pub mod oidc;
 pub mod one_time_keys;

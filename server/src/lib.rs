@@ -58,7 +58,7 @@ use zooscope_protocol::AuthMode;
 use zooscope_protocol::Capabilities;
 use zooscope_replay::DirectoryListing;
 
-use crate::access::authenticator::Cookies;
+use crate::access::cookies::Cookies;
 use crate::access::freeze::FreezeSwitch;
 use crate::access::policy::RateLimit;
 use crate::access::{Authenticator, Authorizer};
@@ -164,6 +164,17 @@ fn authorizer(config: &Config) -> Result<Authorizer, storage::FileError> {
         actions,
         freeze,
     ))
+}
+
+fn authenticator(config: &Config) -> Result<Authenticator, access::authenticator::Error> {
+    let cookies = Cookies::open(
+        config.listen.uses_https(),
+        config.listen.base_path.clone(),
+        &config.data_dir,
+    );
+
+    let trusted = config.listen.trusted_proxies.clone();
+    Authenticator::new(config.auth.clone(), cookies, trusted, &config.data_dir)
 }
 
 /// Runs the server until it is [interrupted](signals::interrupted) or its terminal closes. Calls
@@ -347,19 +358,7 @@ async fn start_with(
         .with_capabilities(capabilities)
         .with_audit_damage(audit.damage().clone());
     let authorizer = Arc::new(authorizer);
-    let cookies = Cookies::open(
-        config.listen.uses_https(),
-        config.listen.base_path.clone(),
-        &config.data_dir,
-    );
-
-    let trusted = config.listen.trusted_proxies.clone();
-    let authenticator = Arc::new(Authenticator::new(
-        config.auth.clone(),
-        cookies,
-        trusted,
-        &config.data_dir,
-    )?);
+    let authenticator = Arc::new(authenticator(&config)?);
 
     let recipes = Recipes::open(&config.data_dir, config.recipes.clone())?;
     let metrics = metrics::Metrics::default();
@@ -426,6 +425,25 @@ async fn start_with(
         );
     }
 
+    start_upkeep(&app, retention, &clusters)?;
+
+    stop_on_failure.disarm();
+    Ok(Console {
+        app,
+        actions,
+        clusters,
+    })
+}
+
+/// Starts the tasks that run in the background for as long as the console does.
+fn start_upkeep(
+    app: &App,
+    retention: Arc<RetentionClock>,
+    clusters: &Arc<ClusterManager>,
+) -> Result<(), Error> {
+    let tasks = &app.tasks;
+    let stop = &app.stop;
+
     tasks.spawn_lasting(
         "audit archive",
         app.audit
@@ -444,18 +462,14 @@ async fn start_with(
             .clone()
             .follow_application_secrets(stop.clone()),
     );
+
     let watched = app.clone();
     app.alerts
         .clone()
-        .start_heartbeat(&tasks, move || watched.detection())
+        .start_heartbeat(tasks, move || watched.detection())
         .map_err(Error::Alerts)?;
+
     tasks.spawn_lasting("caches", app.clone().drop_unused());
     tasks.spawn_lasting("clusters", clusters.clone().supervise());
-
-    stop_on_failure.disarm();
-    Ok(Console {
-        app,
-        actions,
-        clusters,
-    })
+    Ok(())
 }

@@ -1,33 +1,33 @@
 //! Authenticates callers: turns the headers and the peer address of a request into a [`Principal`].
 
+mod invitations;
+mod saving;
+
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use axum::http::header::{AUTHORIZATION, COOKIE};
-use axum::http::{HeaderMap, HeaderValue};
+use axum::http::HeaderMap;
+use axum::http::header::AUTHORIZATION;
 use ipnet::IpNet;
 use parking_lot::RwLock;
-use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
-use zooscope_host::error_chain;
-use zooscope_host::secret::{Secret, random_id, sha256, sha256_hex};
+use zooscope_host::secret::{Secret, sha256};
 use zooscope_host::socket_owner::own_account;
-use zooscope_host::storage::write_atomic_unsynced;
-use zooscope_host::tasks::run_blocking;
 use zooscope_protocol::Refusal;
-use zooscope_protocol::access::auth::{AuthMode, Role};
-use zooscope_protocol::access::invitation::Invitation;
+use zooscope_protocol::access::auth::AuthMode;
 use zooscope_protocol::action::refusal::SignInRefusal;
 
+use self::saving::settings_hash;
+use super::cookies::{Cookies, cookie_value};
 use super::oidc::Provider;
-use super::one_time_keys::{OneTimeKeys, guest_id};
+use super::one_time_keys::OneTimeKeys;
 use super::password::{MAX_PASSWORD_BYTES, Verifier};
 use super::sessions::Sessions;
 use super::settings::{Auth, contains_address};
 use super::throttle::LoginThrottle;
-use super::{LOOPBACK_SUBJECT, Principal, access_key, header_text, proxy, single_header};
+use super::{Principal, access_key, header_text, proxy, single_header};
 use crate::clock;
 
 #[derive(Debug)]
@@ -46,99 +46,6 @@ pub struct Authenticator {
     throttle: LoginThrottle,
     /// The password verifier, in the mode `static`.
     verifier: Option<Verifier>,
-}
-
-/// The names and the scope of the console's cookies.
-#[derive(Debug, Default)]
-pub struct Cookies {
-    /// Whether browsers reach the console over TLS, which the console or a trusted proxy
-    /// terminates.
-    secure: bool,
-    base_path: String,
-    /// An id that keeps the cookies of different consoles apart. Browsers share cookies between the
-    /// ports of a host, for example between two SSH tunnels.
-    console_id: String,
-}
-
-impl Cookies {
-    const ID_FILE: &str = "console-id";
-    const ID_DIGITS: usize = 8;
-
-    /// The id of the console is kept in the data folder, so that users stay signed in over a
-    /// restart.
-    pub fn open(secure: bool, base_path: String, data_dir: &Path) -> Self {
-        let path = data_dir.join(Self::ID_FILE);
-        let is_valid = |id: &String| {
-            id.len() == Self::ID_DIGITS && id.bytes().all(|byte| byte.is_ascii_hexdigit())
-        };
-        let saved = std::fs::read_to_string(&path).ok().filter(is_valid);
-
-        let console_id = saved.unwrap_or_else(|| {
-            let id: String = random_id().chars().take(Self::ID_DIGITS).collect();
-            if let Err(error) = write_atomic_unsynced(&path, id.as_bytes()) {
-                tracing::warn!(
-                    error = error_chain(&error),
-                    "users will have to sign in again after a restart"
-                );
-            }
-            id
-        });
-
-        Self {
-            secure,
-            base_path,
-            console_id,
-        }
-    }
-
-    pub fn session_name(&self) -> String {
-        let prefix = if !self.secure {
-            ""
-        } else if self.base_path.is_empty() {
-            "__Host-"
-        } else {
-            // Browsers accept `__Host-` only for the path `/`.
-            "__Secure-"
-        };
-        format!("{prefix}zooscope-{}", self.console_id)
-    }
-
-    /// Returns the name of the cookie that ties an OpenID login to the browser that started it.
-    pub fn oidc_name(&self) -> String {
-        self.session_name() + "-oidc"
-    }
-
-    pub fn set_session(&self, id: &str, same_site: &str, max_age: Option<u32>) -> HeaderValue {
-        self.header(&self.session_name(), id, same_site, max_age)
-    }
-
-    pub fn set_oidc(&self, value: &str, max_age: u32) -> HeaderValue {
-        self.header(&self.oidc_name(), value, "Lax", Some(max_age))
-    }
-
-    /// Builds the value of a `Set-Cookie` header.
-    fn header(
-        &self,
-        name: &str,
-        value: &str,
-        same_site: &str,
-        max_age: Option<u32>,
-    ) -> HeaderValue {
-        let path = if self.base_path.is_empty() {
-            "/"
-        } else {
-            &self.base_path
-        };
-        let secure = if self.secure { "; Secure" } else { "" };
-
-        let max_age = max_age
-            .map(|seconds| format!("; Max-Age={seconds}"))
-            .unwrap_or_default();
-        let text =
-            format!("{name}={value}; Path={path}; HttpOnly; SameSite={same_site}{secure}{max_age}");
-        // Names and values are letters and digits, so this cannot fail.
-        HeaderValue::from_str(&text).unwrap_or(HeaderValue::from_static(""))
-    }
 }
 
 #[derive(Debug, Clone)]
@@ -240,35 +147,6 @@ impl Authenticator {
         Ok(self.sessions.end_where(has_changed).len())
     }
 
-    /// Saves failed logins and sessions every second, so that they survive a crash.
-    pub async fn save_periodically(self: Arc<Self>, stop: CancellationToken) {
-        let mut seconds = tokio::time::interval(Duration::from_secs(1));
-        loop {
-            let is_stopped = stop.run_until_cancelled(seconds.tick()).await.is_none();
-            if self.throttle.has_unsaved() {
-                let this = self.clone();
-                run_blocking(move || this.throttle.save()).await;
-            }
-
-            if self.sessions.has_unsaved() {
-                let this = self.clone();
-                let save = move || {
-                    let saved = this.sessions.save(|principal| {
-                        settings_hash(&this.auth(), this.access_key.as_ref(), principal)
-                    });
-                    if let Err(error) = saved {
-                        tracing::warn!(%error, "cannot save the sessions; a restart may sign users out");
-                    }
-                };
-                run_blocking(save).await;
-            }
-
-            if is_stopped {
-                return;
-            }
-        }
-    }
-
     fn auth(&self) -> Arc<Auth> {
         self.config.read().auth.clone()
     }
@@ -300,64 +178,9 @@ impl Authenticator {
         None
     }
 
-    /// Checks the key in a sign-in link, and returns its principal. A one-time key cannot be used
-    /// again afterwards.
-    pub fn redeem_key(&self, key: &str, address: IpAddr) -> Option<Principal> {
-        let mode = match self.mode {
-            AuthMode::None => return self.check_access_key(key, address),
-            AuthMode::Key => AuthMode::Key,
-            AuthMode::Static => AuthMode::Invitation,
-            _ => return None,
-        };
-        let guest = |id: &str, name: &str| {
-            Principal::new(mode, guest_subject(id), name, Role::Viewer, address)
-        };
-
-        if mode == AuthMode::Key && self.keys.redeem_printed(key) {
-            return Some(guest(&guest_id(), "guest"));
-        }
-
-        // A guest's name gets a suffix, so that the guest cannot be mistaken for a user in the
-        // audit log.
-        let invitation = self.keys.redeem(key, self.auth().absolute)?;
-        Some(guest(
-            &invitation.id,
-            &format!("{} (guest)", invitation.guest),
-        ))
-    }
-
     fn check_access_key(&self, key: &str, address: IpAddr) -> Option<Principal> {
         let is_right = self.access_key.as_ref()?.matches(key);
         is_right.then(|| Principal::with_access_key(address, self.auth().loopback_role))
-    }
-
-    fn is_invited(&self, subject: &str) -> bool {
-        let invitations = self.keys.invitations();
-        invitations
-            .iter()
-            .any(|invitation| guest_subject(&invitation.id) == subject)
-    }
-
-    /// Revokes an invitation, and signs out its guest. Returns `None` if there is no such
-    /// invitation.
-    pub fn revoke_invitation(&self, id: &str) -> Option<Invitation> {
-        self.revoke_invitations(|invitation, _| invitation.id == id)
-            .pop()
-    }
-
-    /// Revokes the invitations whose authors no longer have the right to invite.
-    fn revoke_orphaned_invitations(&self) {
-        let auth = self.auth();
-        self.revoke_invitations(|_, author| !may_invite(&auth, author));
-    }
-
-    fn revoke_invitations(&self, matches: impl Fn(&Invitation, &str) -> bool) -> Vec<Invitation> {
-        let revoked = self.keys.remove(matches);
-        for invitation in &revoked {
-            self.sessions
-                .end_for(&guest_subject(&invitation.id), |_, _| true);
-        }
-        revoked
     }
 
     pub fn is_trusted_proxy(&self, peer: IpAddr) -> bool {
@@ -574,70 +397,6 @@ fn parse_hop(hop: &str) -> Option<IpAddr> {
 
 fn bearer_token(headers: &HeaderMap) -> Option<&str> {
     single_header(headers, AUTHORIZATION)?.strip_prefix("Bearer ")
-}
-
-fn guest_subject(id: &str) -> String {
-    format!("key:{id}")
-}
-
-fn may_invite(auth: &Auth, subject: &str) -> bool {
-    match (auth.mode, subject.split_once(':')) {
-        (AuthMode::Key, _) => subject == LOOPBACK_SUBJECT,
-        (AuthMode::Static, Some(("local", name))) => auth
-            .users
-            .get(name)
-            .is_some_and(|user| user.role == Role::Admin),
-        (AuthMode::Static, Some(("token", name))) => auth
-            .tokens
-            .values()
-            .any(|token| token.name == name && token.role == Role::Admin),
-        _ => false,
-    }
-}
-
-/// Returns the hash of the settings on which the session of a user depends. It is saved with the
-/// session, which survives a restart only if the hash is still the same.
-fn settings_hash(auth: &Auth, access_key: Option<&Secret>, principal: &Principal) -> String {
-    let user = auth
-        .users
-        .get(&principal.name)
-        .map(|user| (user.password.as_str(), user.role, user.approver, user.idle));
-
-    let provider = auth.oidc.as_ref().map(|oidc| {
-        (
-            &oidc.issuer,
-            &oidc.client_id,
-            &oidc.groups_claim,
-            &oidc.roles.by_role,
-            &oidc.roles.approvers,
-        )
-    });
-
-    let mut settings =
-        serde_json::to_vec(&(auth.mode, auth.idle, user, provider)).unwrap_or_default();
-    if let Some(key) = access_key {
-        settings.extend(format!("{} {}", key.expose(), auth.loopback_role).bytes());
-    }
-    sha256_hex(&settings)
-}
-
-/// The value of a cookie, unless it is missing or repeated.
-pub fn cookie_value<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
-    // The cookies of other applications on this host may contain any bytes, so each cookie is
-    // decoded alone.
-    let pairs = headers
-        .get_all(COOKIE)
-        .iter()
-        .flat_map(|line| line.as_bytes().split(|byte| *byte == b';'))
-        .filter_map(|pair| str::from_utf8(pair.trim_ascii()).ok()?.split_once('='));
-    let mut values = pairs
-        .filter(|(key, _)| *key == name)
-        .map(|(_, value)| value);
-
-    match (values.next(), values.next()) {
-        (Some(value), None) if !value.is_empty() && value.len() <= 128 => Some(value),
-        _ => None,
-    }
 }
 
 #[cfg(test)]

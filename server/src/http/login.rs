@@ -21,8 +21,9 @@ use zooscope_protocol::fact::Verbatim;
 use super::extractors::{Body, Query};
 use super::middleware::RequestIdentity;
 use super::{HttpError, health};
+use crate::access::cookies::cookie_value;
 use crate::access::oidc::{Callback, Error, Provider};
-use crate::access::{Principal, SessionKey, authenticator, header_text};
+use crate::access::{Principal, SessionKey, header_text};
 use crate::app::App;
 use crate::audit::Author;
 
@@ -123,8 +124,7 @@ fn create_session(
     let name = &app.authenticator.cookies.session_name();
     let address = principal.address;
     let sessions = &app.authenticator.sessions;
-    let previous =
-        authenticator::cookie_value(headers, name).and_then(|id| sessions.find(id, address));
+    let previous = cookie_value(headers, name).and_then(|id| sessions.find(id, address));
     let agent = headers
         .get(header::USER_AGENT)
         .map(header_text)
@@ -287,7 +287,7 @@ pub(super) async fn oidc_callback(
     Query(callback): Query<Callback>,
 ) -> Result<Response, HttpError> {
     let provider = oidc_provider(&app)?;
-    let cookie = authenticator::cookie_value(&headers, &app.authenticator.cookies.oidc_name());
+    let cookie = cookie_value(&headers, &app.authenticator.cookies.oidc_name());
     let (principal, back) = match provider.finish_login(callback, cookie, address).await {
         Ok(login) => login,
         Err(error) => return Ok(reject_login(&app, address, &error).await),
