@@ -3,7 +3,7 @@
 //! Each receiver has its own task, which retries while the receiver is down. Nothing else waits for
 //! a receiver.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,9 +62,8 @@ pub struct Receiver {
     /// The host and port of the URL, which name the receiver in logs and on pages.
     pub host: String,
     pub format: Format,
-    /// The types of problems that the receiver wants, keyed by their names in the configuration. An
-    /// empty map means all types.
-    pub types: BTreeMap<String, FindingCode>,
+    /// The types of problems that the receiver wants. An empty set means all types.
+    pub types: BTreeSet<FindingCode>,
     pub min_severity: Severity,
     pub path: Option<PathPattern>,
     /// Alerts are redacted for this role.
@@ -285,7 +284,7 @@ impl Receiver {
     }
 
     fn has_type(&self, code: FindingCode) -> bool {
-        self.types.is_empty() || self.types.values().any(|own| *own == code)
+        self.types.is_empty() || self.types.contains(&code)
     }
 
     async fn post(&self, client: &reqwest::Client, body: String) -> Result<(), SendError> {
@@ -357,7 +356,7 @@ mod tests {
             url: Secret::new("https://example.com/token".to_owned()),
             host: "example.com".to_owned(),
             format: Format::Json,
-            types: BTreeMap::new(),
+            types: BTreeSet::new(),
             min_severity: Severity::Warn,
             path: None,
             role: Role::Viewer,
@@ -449,12 +448,8 @@ mod tests {
             ),
             (vec![FindingCode::Deadlock], None, false),
         ] {
-            let types = types
-                .into_iter()
-                .map(|code| (code.to_string(), code))
-                .collect();
             let receiver = Receiver {
-                types,
+                types: BTreeSet::from_iter(types),
                 path,
                 ..receiver()
             };
@@ -625,7 +620,7 @@ mod tests {
     fn blind_console_needs_a_receiver_that_hears_of_it() {
         use FindingCode::{Deadlock, EnsembleDown, NoLiveData, ServerUnavailable};
         let of_type = |code: FindingCode| Receiver {
-            types: [(code.to_string(), code)].into(),
+            types: [code].into(),
             ..receiver()
         };
         let of_path = Receiver {

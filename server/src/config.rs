@@ -486,13 +486,13 @@ mod tests {
         }
     }
 
+    fn assert_error(zookeeper: &[&str], toml: &str, expected: &str) {
+        let error = merge(&flags(zookeeper), toml).expect_err(toml);
+        assert!(error.contains(expected), "{zookeeper:?} {toml}: {error}");
+    }
+
     #[test]
     fn errors_name_the_key() {
-        let assert_error = |zookeeper: &[&str], toml: &str, expected: &str| {
-            let error = merge(&flags(zookeeper), toml).expect_err(toml);
-            assert!(error.contains(expected), "{zookeeper:?} {toml}: {error}");
-        };
-
         assert_error(&["a=h:0"], "", "--zookeeper");
         assert_error(&["a b=h:1"], "", "--zookeeper");
         assert_error(&["h:1", "h:2"], "", "default");
@@ -525,6 +525,10 @@ mod tests {
                 "[[alert]]\nurl = 'http://h'\ntypes = ['held long']",
                 "alert.types",
             ),
+            (
+                "[[alert]]\nurl = 'http://h'\ntypes = ['overdue_hold']",
+                "`overdue_hold` is not a problem type",
+            ),
             ("[[alert]]\nurl = 'http://h'\npath = 'locks'", "alert.path"),
             ("[heartbeat]\nurl = 'ftp://h/canary'", "heartbeat.url"),
             (
@@ -545,7 +549,10 @@ mod tests {
         ] {
             assert_error(&[], toml, expected);
         }
+    }
 
+    #[test]
+    fn errors_in_a_cluster_name_the_key() {
         for (toml, expected) in [
             ("name = 'a'\nzookeeper = ''", "cluster"),
             ("zookeeper = 'h:1'\nreply_mib = 0", "cluster.reply_mib"),

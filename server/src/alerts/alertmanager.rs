@@ -495,7 +495,7 @@ mod tests {
             ..receiver()
         };
         let other_team = Receiver {
-            types: [("deadlock".to_owned(), FindingCode::Deadlock)].into(),
+            types: [FindingCode::Deadlock].into(),
             ..receiver()
         };
         for receiver in [pager, other_team] {

@@ -209,7 +209,7 @@ impl Channel {
             host: host.clone(),
             format: format.to_owned(),
             min_severity: *min_severity,
-            types: types.values().copied().collect(),
+            types: types.iter().copied().collect(),
             has_path: path.is_some(),
             path: path
                 .as_ref()

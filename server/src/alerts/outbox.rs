@@ -403,7 +403,8 @@ pub(super) fn file_name(receiver: &Receiver) -> String {
     } = receiver;
 
     let path = path.as_ref().map(ToString::to_string);
-    let types: Vec<&String> = types.keys().collect();
+    // The types are sorted by name, so that the order of the enum cannot rename the file.
+    let types: BTreeSet<String> = types.iter().map(ToString::to_string).collect();
     let identity = json!([url.expose(), format, types, min_severity, path, role]);
     let hash = sha256(identity.to_string().as_bytes());
     FILES.replace('*', &hex::encode(&hash[..8]))
@@ -413,6 +414,7 @@ pub(super) fn file_name(receiver: &Receiver) -> String {
 mod tests {
     use std::sync::Arc;
 
+    use zooscope_protocol::FindingCode;
     use zooscope_protocol::access::redact::Unrestricted;
 
     use super::super::tests::{alert, incident, receiver};
@@ -429,6 +431,19 @@ mod tests {
         );
         let sent = std::mem::take(&mut outbox.pending);
         sent.due().map(|sent| sent.event).collect()
+    }
+
+    /// With another name, a console would not find its saved alerts after an upgrade.
+    #[test]
+    fn file_name_of_a_receiver_is_stable() {
+        use FindingCode::{Deadlock, HeldLong, WaitingLong};
+        let with_types = Receiver {
+            types: [WaitingLong, Deadlock, HeldLong].into(),
+            ..receiver()
+        };
+
+        assert_eq!(file_name(&receiver()), "alerts-0bcbc2d1df24b9ca.json");
+        assert_eq!(file_name(&with_types), "alerts-5e51cd4689654321.json");
     }
 
     #[test]

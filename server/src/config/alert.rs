@@ -5,7 +5,6 @@ use std::path::PathBuf;
 
 use axum::http::Uri;
 use serde::Deserialize;
-use zooscope_cluster::MERGED_TYPES;
 use zooscope_host::secret::Secret;
 use zooscope_protocol::{FindingCode, PathPattern, Role, Severity, ZnodePath};
 
@@ -119,18 +118,6 @@ pub(super) fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
         return Err(Error::value("alert.url", problem));
     }
 
-    let parse_type = |name: &String| {
-        // These are old problem types that have become part of `held_long`.
-        let code = match MERGED_TYPES.contains(&name.as_str()) {
-            true => Ok(FindingCode::HeldLong),
-            false => name.parse(),
-        };
-        code.map(|code| (name.clone(), code)).map_err(|_| {
-            let problem = format!("`{name}` is not a problem type, such as held_long");
-            Error::value("alert.types", problem)
-        })
-    };
-
     Ok(Receiver {
         url,
         host,
@@ -138,7 +125,7 @@ pub(super) fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
         types: table
             .types
             .iter()
-            .map(parse_type)
+            .map(|name| parse_type(name))
             .collect::<Result<_, _>>()?,
         min_severity: table.min_severity.unwrap_or(Severity::Warn),
         path: table
@@ -150,6 +137,13 @@ pub(super) fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
             .secret_file
             .map(|path| read_secret("alert.secret_file", &path))
             .transpose()?,
+    })
+}
+
+fn parse_type(name: &str) -> Result<FindingCode, Error> {
+    name.parse().map_err(|_| {
+        let problem = format!("`{name}` is not a problem type, such as held_long");
+        Error::value("alert.types", problem)
     })
 }
 

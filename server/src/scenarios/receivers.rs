@@ -59,7 +59,7 @@ impl Receivers {
             url: Secret::new(format!("https://{host}/secret")),
             host: host.to_owned(),
             format,
-            types: BTreeMap::new(),
+            types: BTreeSet::new(),
             min_severity: Severity::Warn,
             path: None,
             role: Role::Operator,

@@ -31,8 +31,8 @@ pub use mirror::{
 };
 pub use options::{AdminUrl, HistoryLimits, Options, ReadRate};
 pub use problems::{
-    Alert, AlertListener, AlertRecord, AlertState, AuditStatus, IncidentRecord, MERGED_TYPES,
-    Monitor, MuteScope, ProblemHistory, Problems, upgrade_findings,
+    Alert, AlertListener, AlertRecord, AlertState, AuditStatus, IncidentRecord, Monitor, MuteScope,
+    ProblemHistory, Problems, upgrade_findings,
 };
 pub use recorder::{ChangesQuery, ItemsQuery, LockRecords, Recorder};
 pub use recordings::Recordings;

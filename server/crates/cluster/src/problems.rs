@@ -23,7 +23,7 @@ mod store;
 
 pub use alerts::{Alert, AlertRecord, AlertState};
 pub use incident_record::IncidentRecord;
-pub use merged_types::{MERGED_TYPES, upgrade_findings};
+pub use merged_types::upgrade_findings;
 pub use monitor::{AlertListener, Monitor};
 pub use mute::MuteScope;
 pub use rows::{ProblemHistory, Problems};

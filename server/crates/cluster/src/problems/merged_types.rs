@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use zooscope_protocol::{FindingCode, Timestamp};
 
 /// The codes that now stand for [`FindingCode::HeldLong`].
-pub const MERGED_TYPES: [&str; 3] = ["contenders_give_up", "overdue_hold", "self_wait"];
+const MERGED_TYPES: [&str; 3] = ["contenders_give_up", "overdue_hold", "self_wait"];
 
 /// Converts the findings of the old types anywhere in saved JSON. Their facts are converted instead
 /// of dropped, because masks are applied to facts.
