@@ -35,6 +35,7 @@ fn text(path: &Path) -> &str {
 }
 
 #[tokio::test]
+#[expect(clippy::too_many_lines, reason = "the cases share one ZooKeeper")]
 async fn incomplete_result_has_its_own_exit_code() {
     let fixture = Fixture::start().await;
     let console = &fixture.console;

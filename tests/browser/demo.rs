@@ -141,6 +141,7 @@ async fn assert_overview_is_above_the_fold(browser: &Browser, console: &Console)
 }
 
 #[tokio::test]
+#[expect(clippy::too_many_lines, reason = "one walk through one running demo")]
 async fn hints_commands_and_completion_guide_the_user() {
     const HINTS: &str = "[data-testid=demo-hints]";
     const SUGGESTIONS: &str = "#compare-source-paths";

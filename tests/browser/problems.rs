@@ -39,6 +39,7 @@ url = 'https://logs.example/{pod}'
 ";
 
 #[tokio::test]
+#[expect(clippy::too_many_lines, reason = "one deadlock from start to end")]
 async fn deadlock_is_one_row_until_it_is_resolved() {
     let fixture = Fixture::start_with(options(), &format!("{THRESHOLDS}{LINKS}")).await;
     let kazoo = fixture.kazoo().await;

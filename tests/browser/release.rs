@@ -17,6 +17,7 @@ const WAITER: &str = "[data-testid=waiter]";
 const MISSING: &str = "[data-testid=plan-missing]";
 
 #[tokio::test]
+#[expect(clippy::too_many_lines, reason = "one release from start to end")]
 async fn released_lock_passes_to_next_waiter() {
     let fixture = FIXTURE.get().await;
     let connect = fixture.zookeeper.connect();

@@ -27,11 +27,16 @@ use zooscope_protocol::{
 
 use super::client::{Client, Json};
 use super::files::{FilesFlags, locate};
+use super::item_list::ItemsFlags;
+use super::lock_argument::LockArgument;
 use super::moment::Moment;
 use super::table::{cell, table};
 use super::terminal::{Stream, Tone};
 use super::znodes::{self, read_children, read_node};
-use super::{Failure, ViewCommand, backlog, contention, item_list, left_out, one_line, problems};
+use super::{
+    Failure, RankingFlags, ViewCommand, backlog, contention, item_list, left_out, one_line,
+    problems,
+};
 
 const DEFAULT_HISTORY_MS: i64 = 3_600_000;
 const MAX_JSON_DATA_BYTES: usize = 1024 * 1024;
@@ -64,9 +69,14 @@ pub(super) async fn render(
     view: &ViewCommand,
     as_json: bool,
 ) -> Result<Output, Failure> {
-    let mut failure = None;
-    let mut has_ensemble_problem = false;
     let content = match view {
+        ViewCommand::Items(flags) => return render_items(client, flags, as_json).await,
+        ViewCommand::Problems {
+            all,
+            explain,
+            fail_on,
+            ..
+        } => return render_problems(client, *all, *explain, *fail_on, as_json).await,
         ViewCommand::Locks { family, .. } => {
             let listing = read_locks(client, family.as_ref()).await?;
             format(listing, as_json, |listing| {
@@ -83,15 +93,6 @@ pub(super) async fn render(
                 ..QueuesRequest::default()
             };
             format(client.read_all(page_after).await?, as_json, queues)?
-        }
-        ViewCommand::Items(flags) => {
-            let answer = item_list::read(client, flags).await?;
-            let parsed = answer.parse()?;
-            failure = item_list::check(&parsed, flags);
-            match as_json {
-                true => Content::Json(answer.value),
-                false => Content::Text(item_list::describe(&parsed, client.now())),
-            }
         }
         ViewCommand::Applications(_) => {
             let request = ApplicationsRequest {
@@ -135,66 +136,11 @@ pub(super) async fn render(
                 .await?;
             Content::Bytes(for_output(&data))
         }
-        ViewCommand::Problems {
-            all,
-            explain,
-            fail_on,
-            ..
-        } => {
-            let request = ProblemsRequest {
-                open: (!all).then_some(true),
-                ..ProblemsRequest::default()
-            };
-            let mut list = client.read_json(&request).await?;
-            let mut start = Vec::new();
-            if client.files.is_some() {
-                let checks = client.read_json(&StartChecksRequest {}).await?;
-                start = checks.parse()?;
-                list.value["start"] = checks.value;
-            }
-
-            let parsed = list.parse()?;
-            has_ensemble_problem = problems::has_ensemble_problem(&parsed);
-            if let Some(threshold) = fail_on {
-                failure = problems::check(&parsed, &start, *threshold);
-            }
-            format(list, as_json, |list| {
-                // The start checks say whether ZooKeeper can start from the files. A command that
-                // reads the files itself has already printed them.
-                let verdicts = if client.is_direct() { &[][..] } else { &start };
-                problems::describe_start(verdicts)
-                    + &problems::describe(&list, &start, *explain, client.now())
-            })?
-        }
         ViewCommand::Contention { path, flags } => {
-            let path = match path {
-                Some(path) => Some(path.resolve(client).await?.clone()),
-                None => None,
-            };
-            let request = ContentionProfileRequest {
-                path,
-                from: Some(history_start(client, flags.since.as_ref())?),
-                limit: Some(flags.limit),
-                ..ContentionProfileRequest::default()
-            };
-            format(client.read_json(&request).await?, as_json, |profile| {
-                contention::report(&profile)
-            })?
+            render_contention(client, path.as_ref(), flags, as_json).await?
         }
         ViewCommand::Backlog { path, flags } => {
-            let path = match path {
-                Some(path) => Some(path.resolve_queue(client).await?.clone()),
-                None => None,
-            };
-            let request = BacklogProfileRequest {
-                path,
-                from: Some(history_start(client, flags.since.as_ref())?),
-                limit: Some(flags.limit),
-                ..BacklogProfileRequest::default()
-            };
-            format(client.read_json(&request).await?, as_json, |profile| {
-                backlog::report(&profile, flags.limit as usize)
-            })?
+            render_backlog(client, path.as_ref(), flags, as_json).await?
         }
         ViewCommand::History { lock, since } => {
             let request = LockTimelineRequest {
@@ -206,10 +152,112 @@ pub(super) async fn render(
             format(client.read_json(&request).await?, as_json, history)?
         }
     };
+
+    Ok(Output {
+        content,
+        failure: None,
+        has_ensemble_problem: false,
+    })
+}
+
+async fn render_items(
+    client: &Client,
+    flags: &ItemsFlags,
+    as_json: bool,
+) -> Result<Output, Failure> {
+    let answer = item_list::read(client, flags).await?;
+    let parsed = answer.parse()?;
+    let failure = item_list::check(&parsed, flags);
+
+    let content = match as_json {
+        true => Content::Json(answer.value),
+        false => Content::Text(item_list::describe(&parsed, client.now())),
+    };
+    Ok(Output {
+        content,
+        failure,
+        has_ensemble_problem: false,
+    })
+}
+
+async fn render_problems(
+    client: &Client,
+    all: bool,
+    explain: bool,
+    fail_on: Option<Severity>,
+    as_json: bool,
+) -> Result<Output, Failure> {
+    let request = ProblemsRequest {
+        open: (!all).then_some(true),
+        ..ProblemsRequest::default()
+    };
+    let mut list = client.read_json(&request).await?;
+    let mut start = Vec::new();
+    if client.files.is_some() {
+        let checks = client.read_json(&StartChecksRequest {}).await?;
+        start = checks.parse()?;
+        list.value["start"] = checks.value;
+    }
+
+    let parsed = list.parse()?;
+    let has_ensemble_problem = problems::has_ensemble_problem(&parsed);
+    let failure = fail_on.and_then(|threshold| problems::check(&parsed, &start, threshold));
+
+    let content = format(list, as_json, |list| {
+        // The start checks say whether ZooKeeper can start from the files. A command that
+        // reads the files itself has already printed them.
+        let verdicts = if client.is_direct() { &[][..] } else { &start };
+        problems::describe_start(verdicts)
+            + &problems::describe(&list, &start, explain, client.now())
+    })?;
     Ok(Output {
         content,
         failure,
         has_ensemble_problem,
+    })
+}
+
+async fn render_contention(
+    client: &Client,
+    path: Option<&LockArgument>,
+    flags: &RankingFlags,
+    as_json: bool,
+) -> Result<Content, Failure> {
+    let path = match path {
+        Some(path) => Some(path.resolve(client).await?.clone()),
+        None => None,
+    };
+    let request = ContentionProfileRequest {
+        path,
+        from: Some(history_start(client, flags.since.as_ref())?),
+        limit: Some(flags.limit),
+        ..ContentionProfileRequest::default()
+    };
+
+    format(client.read_json(&request).await?, as_json, |profile| {
+        contention::report(&profile)
+    })
+}
+
+async fn render_backlog(
+    client: &Client,
+    path: Option<&LockArgument>,
+    flags: &RankingFlags,
+    as_json: bool,
+) -> Result<Content, Failure> {
+    let path = match path {
+        Some(path) => Some(path.resolve_queue(client).await?.clone()),
+        None => None,
+    };
+    let request = BacklogProfileRequest {
+        path,
+        from: Some(history_start(client, flags.since.as_ref())?),
+        limit: Some(flags.limit),
+        ..BacklogProfileRequest::default()
+    };
+
+    format(client.read_json(&request).await?, as_json, |profile| {
+        backlog::report(&profile, flags.limit as usize)
     })
 }
 

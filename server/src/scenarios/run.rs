@@ -402,22 +402,7 @@ impl Run {
                 let directory = ZnodePath::parse(directory).unwrap();
                 self.clients.shared.server.act(*action, &directory, *count);
             }
-            Command::StartConsole => {
-                let time = self.clock.clone();
-                let clock = Clock::new(move || timestamp(time.load(Ordering::Relaxed)));
-                let alerts = Arc::new(self.receivers.connect(self.folder.path()));
-                let mut cluster =
-                    SimulatedCluster::start(self.folder.path(), &clock, alerts.clone()).unwrap();
-                let mut steps = self.script.steps.iter();
-                if let Some((at, _)) = steps.find(|(_, it)| matches!(it, Command::Explain { .. })) {
-                    cluster.add_up_turns(timestamp(*at));
-                }
-                cluster.mirror.declare(&self.settings);
-
-                self.console = Some(Console { cluster, alerts });
-                self.tick();
-                self.publish();
-            }
+            Command::StartConsole => self.start_console(),
             Command::StopConsole => {
                 let Console { cluster, alerts } =
                     self.console.take().expect("the console is stopped");
@@ -450,48 +435,69 @@ impl Run {
                     console.cluster.mirror.declare(&self.settings);
                 }
             }
-            Command::Look => {
-                self.tick();
-                let rows: Vec<String> = self.problems().iter().map(describe).collect();
-                let shown = if rows.is_empty() {
-                    "no problem".to_owned()
-                } else {
-                    rows.join("; ")
-                };
-                let limits = self.limits().into_iter().map(|(name, limit)| {
-                    format!("; limit of {name} {}", format_time(limit.warn_ms as i64))
-                });
-                let limits: String = limits.collect();
-                self.lines
-                    .push((self.now, format!("shows {shown}{limits}")));
-            }
-            Command::Explain { path, length } => {
-                let path = ZnodePath::parse(path).unwrap();
-                let range = (timestamp(self.now - length), timestamp(self.now));
-                let summary = self.cluster().summary();
-
-                let text = if views::queue(&self.cluster().mirror.current(), &path).is_some() {
-                    let scope = Scope::QueuesSinceRecorded(std::slice::from_ref(&path));
-                    summary.with_past(scope, range, |past| {
-                        describe_queue(&assess_queue(past, &path, range))
-                    })
-                } else {
-                    let request = ContentionProfileRequest {
-                        path: Some(path.clone()),
-                        ..ContentionProfileRequest::default()
-                    };
-                    summary.with_past(Scope::LocksSinceRecorded, range, |past| {
-                        describe_profile(&profile(past, &request, 10))
-                    })
-                };
-                let text = text.expect("the sums cannot be read");
-                self.lines.push((self.now, format!("{path}: {text}")));
-            }
+            Command::Look => self.look(),
+            Command::Explain { path, length } => self.explain(path, *length),
             Command::MarkFault => {
                 let monitor = &self.cluster().monitor;
                 monitor.mark_as_fault(monitor.incidents()[0].id);
             }
         }
+    }
+
+    fn start_console(&mut self) {
+        let time = self.clock.clone();
+        let clock = Clock::new(move || timestamp(time.load(Ordering::Relaxed)));
+        let alerts = Arc::new(self.receivers.connect(self.folder.path()));
+        let mut cluster =
+            SimulatedCluster::start(self.folder.path(), &clock, alerts.clone()).unwrap();
+        let mut steps = self.script.steps.iter();
+        if let Some((at, _)) = steps.find(|(_, it)| matches!(it, Command::Explain { .. })) {
+            cluster.add_up_turns(timestamp(*at));
+        }
+        cluster.mirror.declare(&self.settings);
+
+        self.console = Some(Console { cluster, alerts });
+        self.tick();
+        self.publish();
+    }
+
+    fn look(&mut self) {
+        self.tick();
+        let rows: Vec<String> = self.problems().iter().map(describe).collect();
+        let shown = if rows.is_empty() {
+            "no problem".to_owned()
+        } else {
+            rows.join("; ")
+        };
+        let limits = self.limits().into_iter().map(|(name, limit)| {
+            format!("; limit of {name} {}", format_time(limit.warn_ms as i64))
+        });
+        let limits: String = limits.collect();
+        self.lines
+            .push((self.now, format!("shows {shown}{limits}")));
+    }
+
+    fn explain(&mut self, path: &str, length: i64) {
+        let path = ZnodePath::parse(path).unwrap();
+        let range = (timestamp(self.now - length), timestamp(self.now));
+        let summary = self.cluster().summary();
+
+        let text = if views::queue(&self.cluster().mirror.current(), &path).is_some() {
+            let scope = Scope::QueuesSinceRecorded(std::slice::from_ref(&path));
+            summary.with_past(scope, range, |past| {
+                describe_queue(&assess_queue(past, &path, range))
+            })
+        } else {
+            let request = ContentionProfileRequest {
+                path: Some(path.clone()),
+                ..ContentionProfileRequest::default()
+            };
+            summary.with_past(Scope::LocksSinceRecorded, range, |past| {
+                describe_profile(&profile(past, &request, 10))
+            })
+        };
+        let text = text.expect("the sums cannot be read");
+        self.lines.push((self.now, format!("{path}: {text}")));
     }
 }
 

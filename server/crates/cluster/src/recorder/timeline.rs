@@ -220,17 +220,11 @@ impl LockRecords {
         let durations = observation.durations();
         let throughput = observation.throughput();
 
-        let end = |contender: &RecordedContender| contender.ended.unwrap_or(to);
         let mut contenders: Vec<RecordedContender> = contenders
             .into_iter()
             .map(|(record, member)| recorded_contender(&record, member, &all_gaps))
             .collect();
-        let left_out = contenders.len().saturating_sub(limit);
-
-        if left_out > 0 {
-            contenders.sort_by_key(|contender| contender.joined.0.saturating_sub(end(contender).0));
-            contenders.truncate(limit);
-        }
+        let left_out = keep_longest(&mut contenders, limit, to);
 
         contenders.sort_by(|a, b| (a.joined, &a.name).cmp(&(b.joined, &b.name)));
         let left_out = u32::try_from(left_out + short_claims.len()).unwrap_or(u32::MAX);
@@ -250,6 +244,20 @@ impl LockRecords {
             marks: Vec::new(),
         }
     }
+}
+
+/// Keeps the `limit` contenders that stayed longest, and returns the number of the others. A
+/// contender that has not ended counts until `to`.
+fn keep_longest(contenders: &mut Vec<RecordedContender>, limit: usize, to: Timestamp) -> usize {
+    let left_out = contenders.len().saturating_sub(limit);
+    if left_out > 0 {
+        contenders.sort_by_key(|contender| {
+            let end = contender.ended.unwrap_or(to);
+            contender.joined.0.saturating_sub(end.0)
+        });
+        contenders.truncate(limit);
+    }
+    left_out
 }
 
 /// Returns when a contender began to wait. If it was already waiting when the console found it,

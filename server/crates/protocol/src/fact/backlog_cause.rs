@@ -116,6 +116,23 @@ pub struct FieldValues {
 }
 
 impl BacklogCause {
+    pub(crate) fn part(&self) -> Part {
+        match self {
+            Self::MoreArrivals { part, .. }
+            | Self::Burst { part, .. }
+            | Self::FewerConsumers { part, .. }
+            | Self::SlowConsumers { part, .. }
+            | Self::LongerAttempts { part, .. }
+            | Self::SlowItems { part, .. }
+            | Self::RepeatedWork { part, .. }
+            | Self::Starvation { part, .. }
+            | Self::LockWaits { part, .. }
+            | Self::Listing { part, .. }
+            | Self::FewerDepartures { part, .. }
+            | Self::MoreWaiting { part, .. } => *part,
+        }
+    }
+
     pub fn part_mut(&mut self) -> &mut Part {
         match self {
             Self::MoreArrivals { part, .. }

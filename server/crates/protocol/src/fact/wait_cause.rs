@@ -129,6 +129,25 @@ pub struct SlowerLocks {
 }
 
 impl WaitCause {
+    pub(crate) fn part(&self) -> Part {
+        match self {
+            Self::SlowClient { part, .. }
+            | Self::LongerHolds { part, .. }
+            | Self::MoreRequests { part, .. }
+            | Self::AllLocksSlower { part, .. }
+            | Self::HotKey { part, .. }
+            | Self::NestedLock { part, .. }
+            | Self::MainHolder { part, .. }
+            | Self::Even { part, .. }
+            | Self::EagerClient { part, .. }
+            | Self::MoreClients { part, .. }
+            | Self::Stalls { part, .. }
+            | Self::SlowZookeeper { part, .. }
+            | Self::AlwaysBusy { part, .. }
+            | Self::MoreWaiting { part, .. } => *part,
+        }
+    }
+
     pub fn part_mut(&mut self) -> &mut Part {
         match self {
             Self::SlowClient { part, .. }

@@ -193,6 +193,7 @@ impl Content {
     ///
     /// # Errors
     /// Fails if the delta belongs to another kind of view. The content is then unchanged.
+    #[expect(clippy::too_many_lines, reason = "a flat match: one arm for each view")]
     pub fn apply(&mut self, delta: Delta) -> Result<(), DeltaMismatch> {
         match (self, delta) {
             (content, Delta::Replace(after)) => *content = after,

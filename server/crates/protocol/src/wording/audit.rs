@@ -6,6 +6,10 @@ use crate::action::audit::{AuditDetail, AuditedCluster};
 use crate::fact::{FactPath, Verbatim};
 
 impl Wording for AuditDetail {
+    #[expect(
+        clippy::too_many_lines,
+        reason = "a flat match: one text for each detail"
+    )]
     fn sentence(&self) -> String {
         match self {
             Self::ApprovedBy { user } => format!("approved by {}", user.text()),

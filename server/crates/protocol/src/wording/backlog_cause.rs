@@ -2,6 +2,7 @@
 
 use super::cause::{client_names, durations, factor, listed, rates};
 use crate::fact::backlog_cause::{BacklogCause, FieldValues};
+use crate::fact::cause::Part;
 use crate::fact::{Wording, counted};
 use crate::text::duration::{format_duration_seconds, format_short_duration};
 use crate::text::escape::escape_invisible;
@@ -150,182 +151,126 @@ impl BacklogCause {
 }
 
 impl Wording for BacklogCause {
+    #[expect(
+        clippy::too_many_lines,
+        reason = "a flat match: one text for each cause"
+    )]
     fn sentence(&self) -> String {
+        let part = self.part();
         let values = self.values().map(|it| it.text(4));
         let with = values
             .as_ref()
             .map(|it| format!(" with {it}"))
             .unwrap_or_default();
 
-        let (sentence, part) = match *self {
+        let sentence = match *self {
             Self::MoreArrivals {
                 before_per_hour,
                 after_per_hour,
-                part,
                 ..
             } => {
                 let rates = rates(before_per_hour, after_per_hour, &format!("items{with}"));
-                (
-                    format!("The queue {} {rates}.", part.tense("gets", "got")),
-                    part,
-                )
+                format!("The queue {} {rates}.", part.tense("gets", "got"))
             }
             Self::Burst {
-                items,
-                within_ms,
-                part,
-                ..
+                items, within_ms, ..
             } => {
                 let within = format_duration_seconds(within_ms);
-                (
-                    format!("About {items} more items{with} than usual arrived within {within}."),
-                    part,
-                )
+                format!("About {items} more items{with} than usual arrived within {within}.")
             }
-            Self::FewerConsumers {
-                before,
-                after,
-                part,
-            } => {
+            Self::FewerConsumers { before, after, .. } => {
+                let consumers = counted(after, "consumer");
                 let take = part.verb(after as usize, TAKE);
-                (
-                    format!(
-                        "{} {take} items instead of {before}.",
-                        counted(after, "consumer")
-                    ),
-                    part,
-                )
+                format!("{consumers} {take} items instead of {before}.")
             }
             Self::SlowConsumers {
                 ref consumers,
                 usual_ms,
                 slow_ms,
-                part,
+                ..
             } => {
                 let [usual, slow] = [usual_ms, slow_ms].map(format_short_duration);
-                let (names, takes) = (client_names(consumers, 4), part.verb(consumers.len(), TAKE));
-                (
-                    format!(
-                        "{names} {takes} {slow} for an attempt, and the other consumers {usual}."
-                    ),
-                    part,
-                )
+                let names = client_names(consumers, 4);
+                let takes = part.verb(consumers.len(), TAKE);
+                format!("{names} {takes} {slow} for an attempt, and the other consumers {usual}.")
             }
             Self::LongerAttempts {
                 before_ms,
                 after_ms,
-                part,
-            } => {
-                let (takes, durations) =
-                    (part.tense("takes", "took"), durations(before_ms, after_ms));
-                (
-                    format!("Across all consumers, an attempt {takes} {durations}."),
-                    part,
-                )
-            }
-            Self::SlowItems {
-                usual_ms,
-                slow_ms,
-                part,
                 ..
             } => {
-                let take = part.tense("take", "took");
-                let [usual, slow] = [usual_ms, slow_ms].map(format_short_duration);
-                let sentence = match values {
-                    Some(_) => format!("Items{with} {take} {slow}, and the other items {usual}."),
-                    None => format!(
-                        "Some items {take} much longer than the rest, which raises the mean of an attempt from {usual} to {slow}."
-                    ),
-                };
-                (sentence, part)
+                let takes = part.tense("takes", "took");
+                let durations = durations(before_ms, after_ms);
+                format!("Across all consumers, an attempt {takes} {durations}.")
             }
-            Self::RepeatedWork { percent, part, .. } => {
+            Self::SlowItems {
+                usual_ms, slow_ms, ..
+            } => slow_items(values.as_deref(), usual_ms, slow_ms, part),
+            Self::RepeatedWork { percent, .. } => {
+                let headline = self.headline();
                 let are = part.tense("are", "were");
-                (
-                    format!(
-                        "{}, so {percent}% of the attempts {are} in vain.",
-                        self.headline()
-                    ),
-                    part,
-                )
+                format!("{headline}, so {percent}% of the attempts {are} in vain.")
             }
             Self::Starvation {
-                priority,
-                items,
-                part,
+                priority, items, ..
             } => {
                 let take = part.tense("take", "took");
                 let items = counted(items, "item");
-                (
-                    format!(
-                        "Urgent items {take} the consumers' time, and left {items} with priority {priority} or a higher number waiting."
-                    ),
-                    part,
+                format!(
+                    "Urgent items {take} the consumers' time, and left {items} with priority {priority} or a higher number waiting."
                 )
             }
             Self::LockWaits {
-                ref lock,
-                percent,
-                part,
+                ref lock, percent, ..
             } => {
                 let spend = part.tense("spend", "spent");
-                (
-                    format!(
-                        "The consumers {spend} {percent}% of their attempts waiting for {}.",
-                        lock.text()
-                    ),
-                    part,
-                )
+                let lock = lock.text();
+                format!("The consumers {spend} {percent}% of their attempts waiting for {lock}.")
             }
             Self::Listing {
                 short_depth,
                 short_ms,
                 long_depth,
                 long_ms,
-                part,
+                ..
             } => {
                 let [short, long] = [short_ms, long_ms].map(format_short_duration);
                 let may = part.tense("may be", "may have been");
-                (
-                    format!(
-                        "An item took {short} at a depth of {short_depth}, and {long} at {long_depth}. Consumers {may} listing all items each time."
-                    ),
-                    part,
+                format!(
+                    "An item took {short} at a depth of {short_depth}, and {long} at {long_depth}. Consumers {may} listing all items each time."
                 )
             }
             Self::FewerDepartures {
                 before_per_hour,
                 after_per_hour,
-                part,
+                ..
             } => {
-                let (take, rates) = (
-                    part.tense("take", "took"),
-                    rates(before_per_hour, after_per_hour, "items"),
-                );
-                (
-                    format!(
-                        "Consumers {take} {rates}. The console cannot see whether they {} slower or fewer.",
-                        part.tense("are", "were")
-                    ),
-                    part,
+                let take = part.tense("take", "took");
+                let rates = rates(before_per_hour, after_per_hour, "items");
+                let are = part.tense("are", "were");
+                format!(
+                    "Consumers {take} {rates}. The console cannot see whether they {are} slower or fewer."
                 )
             }
-            Self::MoreWaiting {
-                before,
-                after,
-                part,
-            } => {
+            Self::MoreWaiting { before, after, .. } => {
                 let rose = part.tense("has risen", "rose");
-                (
-                    format!(
-                        "The backlog {rose} from {before} to {}. No single cause stands out.",
-                        counted(after, "item")
-                    ),
-                    part,
-                )
+                let after = counted(after, "item");
+                format!("The backlog {rose} from {before} to {after}. No single cause stands out.")
             }
         };
         sentence + &part.share()
+    }
+}
+
+fn slow_items(values: Option<&str>, usual_ms: u64, slow_ms: u64, part: Part) -> String {
+    let take = part.tense("take", "took");
+    let [usual, slow] = [usual_ms, slow_ms].map(format_short_duration);
+
+    match values {
+        Some(values) => format!("Items with {values} {take} {slow}, and the other items {usual}."),
+        None => format!(
+            "Some items {take} much longer than the rest, which raises the mean of an attempt from {usual} to {slow}."
+        ),
     }
 }
 

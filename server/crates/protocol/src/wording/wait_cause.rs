@@ -1,7 +1,8 @@
 //! The causes of waiting at a lock.
 
 use super::cause::{client_names, durations, factor, rates};
-use crate::fact::wait_cause::WaitCause;
+use crate::fact::cause::Part;
+use crate::fact::wait_cause::{SlowerLocks, WaitCause};
 use crate::fact::{Wording, counted};
 use crate::text::duration::format_short_duration;
 
@@ -136,195 +137,152 @@ impl WaitCause {
 }
 
 impl Wording for WaitCause {
+    #[expect(
+        clippy::too_many_lines,
+        reason = "a flat match: one text for each cause"
+    )]
     fn sentence(&self) -> String {
+        let part = self.part();
         let count = self.clients().len();
         let clients = client_names(self.clients(), 4);
 
-        let (sentence, part) = match *self {
+        let sentence = match *self {
             Self::SlowClient {
                 before_ms,
                 after_ms,
                 percent,
-                part,
                 ..
             } => {
-                let causes = part.verb(count, ["causes", "cause", "caused"]);
-                let waiting = match percent {
-                    0 => String::new(),
-                    _ => format!(", and {causes} {percent}% of the waiting"),
-                };
-                let (holds, durations) = (part.verb(count, HOLD), durations(before_ms, after_ms));
-                (
-                    format!("{clients} {holds} the lock for {durations}{waiting}."),
-                    part,
-                )
+                let holds = part.verb(count, HOLD);
+                let durations = durations(before_ms, after_ms);
+                let waiting = caused_waiting(count, percent, part);
+                format!("{clients} {holds} the lock for {durations}{waiting}.")
             }
             Self::LongerHolds {
                 before_ms,
                 after_ms,
-                part,
+                ..
             } => {
-                let (takes, durations) =
-                    (part.tense("takes", "took"), durations(before_ms, after_ms));
-                (
-                    format!(
-                        "Across all clients, a hold {takes} {durations}, including the handover."
-                    ),
-                    part,
-                )
+                let takes = part.tense("takes", "took");
+                let durations = durations(before_ms, after_ms);
+                format!("Across all clients, a hold {takes} {durations}, including the handover.")
             }
             Self::MoreRequests {
                 before_per_hour,
                 after_per_hour,
-                part,
+                ..
             } => {
                 let rates = rates(before_per_hour, after_per_hour, "requests");
-                (
-                    format!("There {} {rates}.", part.tense("are", "were")),
-                    part,
-                )
+                format!("There {} {rates}.", part.tense("are", "were"))
             }
             Self::EagerClient {
                 before_per_hour,
                 after_per_hour,
-                part,
                 ..
             } => {
                 let rates = rates(before_per_hour, after_per_hour, "times");
-                (
-                    format!("{clients} {} for the lock {rates}.", part.verb(count, ASK)),
-                    part,
-                )
+                format!("{clients} {} for the lock {rates}.", part.verb(count, ASK))
             }
-            Self::MoreClients {
-                before,
-                after,
-                part,
-            } => (
-                format!(
-                    "{after} clients {} the lock instead of {before}.",
-                    part.tense("use", "used")
-                ),
-                part,
-            ),
+            Self::MoreClients { before, after, .. } => {
+                let uses = part.tense("use", "used");
+                format!("{after} clients {uses} the lock instead of {before}.")
+            }
             Self::Stalls {
                 count,
                 holds,
                 stall_ms,
                 usual_ms,
-                part,
+                ..
             } => {
                 let takes = part.verb(count as usize, ["takes", "take", "took"]);
-                (
-                    format!(
-                        "{count} of {holds} holds {takes} about {}.",
-                        durations(usual_ms, stall_ms)
-                    ),
-                    part,
-                )
+                let durations = durations(usual_ms, stall_ms);
+                format!("{count} of {holds} holds {takes} about {durations}.")
             }
             Self::SlowZookeeper {
                 write_before_ms,
                 write_after_ms,
                 before_ms,
                 after_ms,
-                part,
+                ..
             } => {
                 let takes = part.tense("takes", "took");
                 let writes = durations(write_before_ms, write_after_ms);
                 let holds = durations(before_ms, after_ms);
-                (
-                    format!("A write to ZooKeeper {takes} {writes}, so a hold {takes} {holds}."),
-                    part,
-                )
+                format!("A write to ZooKeeper {takes} {writes}, so a hold {takes} {holds}.")
             }
             Self::AllLocksSlower {
                 before_ms,
                 after_ms,
                 ref locks,
-                part,
+                ..
             } => {
-                let locks = match locks.counts {
-                    Some((slower, busy)) => format!("Of {busy} busy locks, {slower}"),
-                    None => "Most busy locks".to_owned(),
-                };
-                let (takes, durations) =
-                    (part.tense("takes", "took"), durations(before_ms, after_ms));
-                (
-                    format!(
-                        "{locks} slowed down together, for all their clients. Here a hold {takes} {durations}."
-                    ),
-                    part,
+                let locks = slower_locks(locks);
+                let takes = part.tense("takes", "took");
+                let durations = durations(before_ms, after_ms);
+                format!(
+                    "{locks} slowed down together, for all their clients. Here a hold {takes} {durations}."
                 )
             }
             Self::HotKey {
-                ref key,
-                percent,
-                part,
+                ref key, percent, ..
             } => {
                 let has = part.tense("has", "had");
-                (
-                    format!("{} {has} {percent}% of this family's waiting.", key.text()),
-                    part,
-                )
+                format!("{} {has} {percent}% of this family's waiting.", key.text())
             }
             Self::NestedLock {
-                ref lock,
-                percent,
-                part,
+                ref lock, percent, ..
             } => {
                 let spend = part.tense("spend", "spent");
-                (
-                    format!(
-                        "The holders {spend} {percent}% of their time waiting for {}.",
-                        lock.text()
-                    ),
-                    part,
-                )
+                let lock = lock.text();
+                format!("The holders {spend} {percent}% of their time waiting for {lock}.")
             }
-            Self::MainHolder { percent, part, .. } => (
-                format!(
-                    "{clients} {} {percent}% of the waiting.",
-                    part.tense("causes", "caused")
-                ),
-                part,
-            ),
-            Self::Even { clients, part } => {
+            Self::MainHolder { percent, .. } => {
+                let causes = part.tense("causes", "caused");
+                format!("{clients} {causes} {percent}% of the waiting.")
+            }
+            Self::Even { clients, .. } => {
                 let clients = counted(clients, "client");
-                (
-                    format!("The waiting is spread over {clients}, and none stands out."),
-                    part,
-                )
+                format!("The waiting is spread over {clients}, and none stands out.")
             }
             Self::AlwaysBusy {
                 before_percent,
                 after_percent,
-                part,
+                ..
             } => {
                 let is = part.tense("is", "was");
-                (
-                    format!(
-                        "The lock {is} held for {after_percent}% of the time instead of {before_percent}%. No single cause stands out."
-                    ),
-                    part,
+                format!(
+                    "The lock {is} held for {after_percent}% of the time instead of {before_percent}%. No single cause stands out."
                 )
             }
             Self::MoreWaiting {
                 before_hundredths,
                 after_hundredths,
-                part,
+                ..
             } => {
                 let [before, after] =
                     [before_hundredths, after_hundredths].map(|it| it as f64 / 100.0);
                 let wait = part.tense("wait", "waited");
-                (
-                    format!(
-                        "On average, {after} clients {wait} instead of {before}. No single cause stands out."
-                    ),
-                    part,
+                format!(
+                    "On average, {after} clients {wait} instead of {before}. No single cause stands out."
                 )
             }
         };
         sentence + &part.share()
+    }
+}
+
+/// Returns the clause about the waiting that `count` clients cause, or nothing if they cause none.
+fn caused_waiting(count: usize, percent: u32, part: Part) -> String {
+    let causes = part.verb(count, ["causes", "cause", "caused"]);
+    match percent {
+        0 => String::new(),
+        _ => format!(", and {causes} {percent}% of the waiting"),
+    }
+}
+
+fn slower_locks(locks: &SlowerLocks) -> String {
+    match locks.counts {
+        Some((slower, busy)) => format!("Of {busy} busy locks, {slower}"),
+        None => "Most busy locks".to_owned(),
     }
 }

@@ -39,6 +39,17 @@ struct Excuse {
     write_ms: f64,
 }
 
+/// The clients that have held the lock during a change, with the figures that all terms need.
+struct LongerHolds<'a> {
+    turns: &'a Turns<'a>,
+    periods: &'a Periods,
+    holders: Vec<&'a Client<'a>>,
+    seconds: f64,
+    variance: f64,
+    /// The typical hold before the change and during it.
+    typical_ms: [u64; 2],
+}
+
 /// Splits the longer holds into terms. `seconds` is the length of the change, after the back
 /// pressure was undone.
 pub(super) fn longer_holds(
@@ -48,111 +59,140 @@ pub(super) fn longer_holds(
     seconds: f64,
 ) -> Vec<Term<WaitCause>> {
     let sums = periods.map(|columns| SumsRange::sum(&turns.cells, columns));
-    let [before_ms, after_ms] = periods.map(|columns| typical_ms(&turns.total(columns)));
-    let part = Part::default();
-
     let holders = Vec::from_iter(clients.iter().filter(|it| it.sums[1].holds > 0));
-    let rate = |client: &Client<'_>| client.sums[1].requests() as f64 / seconds;
-    let whole: f64 = holders
-        .iter()
-        .map(|it| rate(it) * (mean_hold(&it.sums[1]) - it.usual_hold()))
-        .sum();
-    let total_rate: f64 = holders.iter().map(|it| rate(it)).sum();
-
-    let variance = usual_variance(&holders);
-    let size = |group: &[&Client<'_>], excuse: Excuse| -> f64 {
-        let added = |it: &&Client<'_>| {
-            rate(it) * it.usual_hold() * growth(it, excuse, variance).log.exp_m1()
-        };
-        group.iter().map(added).sum()
+    let change = LongerHolds {
+        turns,
+        periods,
+        seconds,
+        variance: usual_variance(&holders),
+        typical_ms: periods.map(|columns| typical_ms(&turns.total(columns))),
+        holders,
     };
-    // A cause outside the clients counts only if their holds have really become longer.
-    let unexcused = split(&holders, Excuse::default(), variance);
+
     let mut terms = Vec::from_iter(stall_term(turns, periods, &sums, seconds));
+    let excuse = change.add_outside_terms(&sums, &mut terms);
+    change.add_client_terms(excuse, &mut terms);
 
-    let mut excuse = Excuse::default();
-    let waits = |lock: &ZnodePath| sums.each_ref().map(|it| inner_waits(it, lock));
-    if let Some((lock, added_ms)) = slower_inner_lock(sums[1].nested.keys(), waits) {
-        excuse.inner_ms = added_ms * sums[1].total.holds as f64;
-        let percent = percent(sums[1].nested[lock].waited_ms, sums[1].total.held_ms);
-        terms.push(Term {
-            factor: Factor::Time,
-            size: (total_rate * added_ms / 1_000.0).min(whole),
-            significance: unexcused.significance.max(unexcused.rest.significance()),
-            cause: Some(WaitCause::NestedLock {
-                lock: InnerLock::at(lock),
-                percent,
-                part,
-            }),
-        });
+    let explained: f64 = terms.iter().map(|term| term.size).sum();
+    terms.push(Term::unnamed(Factor::Time, change.whole() - explained));
+    terms
+}
+
+impl<'a> LongerHolds<'a> {
+    fn rate(&self, client: &Client<'_>) -> f64 {
+        client.sums[1].requests() as f64 / self.seconds
     }
 
-    if let Some([write_before_ms, write_after_ms]) = slower_writes(turns.range, periods) {
-        /// A hold ends with a write, which may wait for the write before it. The work within the
-        /// hold often has a write too.
-        const WRITES_PER_HOLD: u64 = 3;
-
-        let unchanged = size(&holders, excuse);
-        excuse.write_ms = (WRITES_PER_HOLD * (write_after_ms - write_before_ms)) as f64;
-        terms.push(Term {
-            factor: Factor::Time,
-            size: unchanged - size(&holders, excuse),
-            significance: unexcused.rest.significance().max(unexcused.significance),
-            cause: Some(WaitCause::SlowZookeeper {
-                write_before_ms,
-                write_after_ms,
-                before_ms,
-                after_ms,
-                part,
-            }),
-        });
+    /// Returns the load that the longer holds have added, whatever their cause.
+    fn whole(&self) -> f64 {
+        self.holders
+            .iter()
+            .map(|it| self.rate(it) * (mean_hold(&it.sums[1]) - it.usual_hold()))
+            .sum()
     }
 
-    let found = split(&holders, excuse, variance);
-    let is_common =
-        found.rest.is_at_least(MIN_COMMON_FACTOR) && after_ms >= before_ms + MIN_DIFFERENCE_MS;
-    if let Some(counts) = is_common
-        .then(|| slower_locks(turns.range, periods))
-        .flatten()
-    {
-        let locks = SlowerLocks {
-            counts: Some(counts),
-        };
+    /// Returns the load that the typical holds of these clients have added, without the time for
+    /// which they are excused.
+    fn size(&self, group: &[&Client<'_>], excuse: Excuse) -> f64 {
+        group
+            .iter()
+            .map(|it| {
+                self.rate(it) * it.usual_hold() * growth(it, excuse, self.variance).log.exp_m1()
+            })
+            .sum()
+    }
+
+    /// Adds the terms of an inner lock and of slower writes, and returns the time that they
+    /// explain.
+    fn add_outside_terms(
+        &self,
+        sums: &[LockSums<ClientName>; 2],
+        terms: &mut Vec<Term<WaitCause>>,
+    ) -> Excuse {
+        let [before_ms, after_ms] = self.typical_ms;
+        let part = Part::default();
+        // A cause outside the clients counts only if their holds have really become longer.
+        let unexcused = split(&self.holders, Excuse::default(), self.variance);
+
+        let mut excuse = Excuse::default();
+        let waits = |lock: &ZnodePath| sums.each_ref().map(|it| inner_waits(it, lock));
+        if let Some((lock, added_ms)) = slower_inner_lock(sums[1].nested.keys(), waits) {
+            excuse.inner_ms = added_ms * sums[1].total.holds as f64;
+            let percent = percent(sums[1].nested[lock].waited_ms, sums[1].total.held_ms);
+            let total_rate: f64 = self.holders.iter().map(|it| self.rate(it)).sum();
+            terms.push(Term {
+                factor: Factor::Time,
+                size: (total_rate * added_ms / 1_000.0).min(self.whole()),
+                significance: unexcused.significance.max(unexcused.rest.significance()),
+                cause: Some(WaitCause::NestedLock {
+                    lock: InnerLock::at(lock),
+                    percent,
+                    part,
+                }),
+            });
+        }
+
+        if let Some([write_before_ms, write_after_ms]) =
+            slower_writes(self.turns.range, self.periods)
+        {
+            /// A hold ends with a write, which may wait for the write before it. The work within
+            /// the hold often has a write too.
+            const WRITES_PER_HOLD: u64 = 3;
+
+            let unchanged = self.size(&self.holders, excuse);
+            excuse.write_ms = (WRITES_PER_HOLD * (write_after_ms - write_before_ms)) as f64;
+            terms.push(Term {
+                factor: Factor::Time,
+                size: unchanged - self.size(&self.holders, excuse),
+                significance: unexcused.rest.significance().max(unexcused.significance),
+                cause: Some(WaitCause::SlowZookeeper {
+                    write_before_ms,
+                    write_after_ms,
+                    before_ms,
+                    after_ms,
+                    part,
+                }),
+            });
+        }
+
+        excuse
+    }
+
+    /// Adds the terms of the growth that is not excused. If most locks have slowed down together,
+    /// no client is blamed.
+    fn add_client_terms(&self, excuse: Excuse, terms: &mut Vec<Term<WaitCause>>) {
+        let Self { turns, periods, .. } = *self;
+        let [before_ms, after_ms] = self.typical_ms;
+        let part = Part::default();
+
+        let found = split(&self.holders, excuse, self.variance);
+        let is_common =
+            found.rest.is_at_least(MIN_COMMON_FACTOR) && after_ms >= before_ms + MIN_DIFFERENCE_MS;
+        if let Some(counts) = is_common
+            .then(|| slower_locks(turns.range, periods))
+            .flatten()
+        {
+            let locks = SlowerLocks {
+                counts: Some(counts),
+            };
+            terms.push(Term {
+                factor: Factor::Time,
+                size: self.size(&self.holders, excuse),
+                significance: found.rest.significance(),
+                cause: Some(WaitCause::AllLocksSlower {
+                    before_ms,
+                    after_ms,
+                    locks,
+                    part,
+                }),
+            });
+            return;
+        }
+
+        let (slow, rest) = self.slow_and_rest(&found.keys, excuse);
         terms.push(Term {
             factor: Factor::Time,
-            size: size(&holders, excuse),
-            significance: found.rest.significance(),
-            cause: Some(WaitCause::AllLocksSlower {
-                before_ms,
-                after_ms,
-                locks,
-                part,
-            }),
-        });
-    } else {
-        let (mut slow, mut rest): (Vec<_>, Vec<_>) =
-            holders.iter().partition(|it| found.keys.contains(&it.name));
-
-        // A delay that all clients share multiplies the shortest holds most.
-        let shared_ms = added_ms(&rest);
-        rest.extend(slow.extract_if(.., |it| added_ms(&[it]) < 2 * shared_ms));
-        // A few stalls in a row may hit one client, and look like a change that has ended.
-        let has_ended = turns
-            .recording
-            .millis(&(periods.after.end..turns.totals.len()))
-            > 0;
-        let min_holds = if has_ended { 2 * MIN_HOLDS } else { MIN_HOLDS };
-        slow.retain(|it| {
-            it.is_comparable
-                && it.sums[1].holds >= min_holds
-                && growth(it, excuse, variance).is_at_least(MIN_STANDOUT_FACTOR)
-                && added_ms(&[it]) >= MIN_DIFFERENCE_MS
-        });
-        keep_large(&mut slow, |it| size(&[it], excuse));
-
-        terms.push(Term {
-            factor: Factor::Time,
-            size: size(&rest, excuse),
+            size: self.size(&rest, excuse),
             significance: found.rest.significance(),
             cause: is_common.then_some(WaitCause::LongerHolds {
                 before_ms,
@@ -165,7 +205,7 @@ pub(super) fn longer_holds(
             let percent = turns.caused_percent(&slow, periods);
             Term {
                 factor: Factor::Time,
-                size: size(&slow, excuse),
+                size: self.size(&slow, excuse),
                 significance: found.significance,
                 cause: Some(WaitCause::SlowClient {
                     client,
@@ -179,9 +219,44 @@ pub(super) fn longer_holds(
         }));
     }
 
-    let explained: f64 = terms.iter().map(|term| term.size).sum();
-    terms.push(Term::unnamed(Factor::Time, whole - explained));
-    terms
+    /// Returns the standouts that are slow enough to be blamed, and the clients that have only the
+    /// common growth. A standout that cannot be blamed may be in neither list.
+    fn slow_and_rest(
+        &self,
+        standouts: &[Option<&'a ClientName>],
+        excuse: Excuse,
+    ) -> (Vec<&'a Client<'a>>, Vec<&'a Client<'a>>) {
+        let Self {
+            turns,
+            periods,
+            variance,
+            ..
+        } = *self;
+        let (mut slow, mut rest): (Vec<_>, Vec<_>) = self
+            .holders
+            .iter()
+            .partition(|it| standouts.contains(&it.name));
+
+        // A delay that all clients share multiplies the shortest holds most.
+        let shared_ms = added_ms(&rest);
+        rest.extend(slow.extract_if(.., |it| added_ms(&[it]) < 2 * shared_ms));
+
+        // A few stalls in a row may hit one client, and look like a change that has ended.
+        let has_ended = turns
+            .recording
+            .millis(&(periods.after.end..turns.totals.len()))
+            > 0;
+        let min_holds = if has_ended { 2 * MIN_HOLDS } else { MIN_HOLDS };
+        slow.retain(|it| {
+            it.is_comparable
+                && it.sums[1].holds >= min_holds
+                && growth(it, excuse, variance).is_at_least(MIN_STANDOUT_FACTOR)
+                && added_ms(&[it]) >= MIN_DIFFERENCE_MS
+        });
+        keep_large(&mut slow, |it| self.size(&[it], excuse));
+
+        (slow, rest)
+    }
 }
 
 fn split<'a>(

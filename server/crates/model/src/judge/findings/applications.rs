@@ -10,7 +10,7 @@ use zooscope_protocol::finding::application_work::{
     Backlog, BlockedQueue, DeadMemberHasWork, JobBlocked,
 };
 use zooscope_protocol::{
-    Finding, FindingCode, FindingFact, FindingScope, Severity, Timestamp, ZnodePath,
+    Finding, FindingCode, FindingFact, FindingScope, SessionId, Severity, Timestamp, ZnodePath,
 };
 
 use super::Check;
@@ -112,35 +112,9 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
     };
 
     match &symptom.kind {
-        SymptomKind::NoLeader { role, .. } => FindingFact::from(NoLeader {
-            application,
-            role: Verbatim::new(*role),
-            member: client_at(state, &symptom.evidence)
-                .unwrap_or_else(|| Client::new(&symptom.evidence, None, None)),
-            since: first_seen,
-            fix,
-        }),
+        SymptomKind::NoLeader { role, .. } => no_leader(state, symptom, role, first_seen).into(),
         SymptomKind::OtherLeader { role, session } => {
-            let tenure = state.observations.tenure(&symptom.about);
-            let first = tenure.and_then(|tenure| state.contender(&tenure.holder));
-
-            // While two leaders replace each other's znodes, the session's only name may be the IP
-            // address that Curator has written elsewhere. The address that it published says more.
-            let name = state.client_names().of_session(*session);
-            let name = name.filter(|name| symptom.name.is_none() || !is_ip_address(&name.text));
-
-            FindingFact::from(PublishedLeaderDiffers {
-                application,
-                role: Verbatim::new(*role),
-                published: match name {
-                    Some(_) => state.session_client(*session, &symptom.evidence),
-                    None => Client::new(&symptom.evidence, symptom.name.as_deref(), Some(*session))
-                        .with_address(state.session_report.client_address(*session)),
-                },
-                first_candidate: first.map(|(.., candidate)| state.client(&candidate)),
-                since: first_seen,
-                fix,
-            })
+            other_leader(state, symptom, role, *session, first_seen).into()
         }
         SymptomKind::SecondLeader { role } => {
             second_leader(state, symptom, role, first_seen).into()
@@ -222,6 +196,51 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
             since: first_seen,
             fix,
         }),
+    }
+}
+
+fn no_leader(
+    state: &ClusterState,
+    symptom: &Symptom,
+    role: &str,
+    first_seen: Timestamp,
+) -> NoLeader {
+    NoLeader {
+        application: Verbatim::new(symptom.application),
+        role: Verbatim::new(role),
+        member: client_at(state, &symptom.evidence)
+            .unwrap_or_else(|| Client::new(&symptom.evidence, None, None)),
+        since: first_seen,
+        fix: RecipeText::new(symptom.fix),
+    }
+}
+
+fn other_leader(
+    state: &ClusterState,
+    symptom: &Symptom,
+    role: &str,
+    session: SessionId,
+    first_seen: Timestamp,
+) -> PublishedLeaderDiffers {
+    let tenure = state.observations.tenure(&symptom.about);
+    let first = tenure.and_then(|tenure| state.contender(&tenure.holder));
+
+    // While two leaders replace each other's znodes, the session's only name may be the IP
+    // address that Curator has written elsewhere. The address that it published says more.
+    let name = state.client_names().of_session(session);
+    let name = name.filter(|name| symptom.name.is_none() || !is_ip_address(&name.text));
+
+    PublishedLeaderDiffers {
+        application: Verbatim::new(symptom.application),
+        role: Verbatim::new(role),
+        published: match name {
+            Some(_) => state.session_client(session, &symptom.evidence),
+            None => Client::new(&symptom.evidence, symptom.name.as_deref(), Some(session))
+                .with_address(state.session_report.client_address(session)),
+        },
+        first_candidate: first.map(|(.., candidate)| state.client(&candidate)),
+        since: first_seen,
+        fix: RecipeText::new(symptom.fix),
     }
 }
 

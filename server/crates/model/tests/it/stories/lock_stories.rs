@@ -24,6 +24,7 @@ pub(super) fn all() -> Vec<LockStory> {
     kinds.into_iter().flatten().collect()
 }
 
+#[expect(clippy::too_many_lines, reason = "a table of stories")]
 fn longer_holds() -> Vec<LockStory> {
     let replaced_pod = |name, end, shown| LockStory {
         timing: Timing {

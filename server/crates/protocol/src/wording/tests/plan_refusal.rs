@@ -156,6 +156,7 @@ fn dead_letter_refusals() {
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "a table of examples")]
 fn znode_refusals() {
     let examples = vec![
         ZnodeRefusal::TargetDeleted {

@@ -194,6 +194,7 @@ fn item_warnings() -> Vec<Warning> {
     ]
 }
 
+#[expect(clippy::too_many_lines, reason = "a table of examples")]
 fn znode_warnings() -> Vec<Warning> {
     let protected = |protection| Warning::Protection { protection };
     let lock = || directory(DirectoryKind::Lock);
