@@ -68,8 +68,8 @@ worded_fact! {
         )]
         MayDeleteSuccessor,
 
-        /// Clients watch a znode that the plan deletes. When we tried this with an Iceberg job, the
-        /// job never got its lock again, not even after an undo.
+        /// Clients watch a znode that the plan deletes. An Iceberg job then never gets its lock
+        /// again, not even after an undo.
         #[sentence(
             "A client that watches a deleted znode may not recover, even after an undo. It may \
              need a restart."
