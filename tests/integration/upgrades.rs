@@ -22,7 +22,7 @@ use zooscope_protocol::history::{ContentionMap, IncidentPage, LockTimeline, Reco
 /// The folders of releases were recorded at this address. A cluster at another one would start a
 /// new recording.
 const UNUSED_ADDRESS: &str = "127.0.0.1:2";
-/// The only folder from before the first release. Its history cannot be upgraded.
+/// The oldest folder. Its history has only one hold, of `worker-1`.
 const UNRELEASED_FOLDER: &str = "data-folders/layout-5";
 
 fn old_folders() -> Vec<PathBuf> {
@@ -283,7 +283,10 @@ async fn upgrade_completes_after_a_kill_in_each_step() {
             assert_upgraded(&trial, &console).await;
             let period: RecordedPeriod = console.get_json("/clusters/test/history").await;
             assert!(period.since.is_some(), "step {step}");
-            if !folder.ends_with(UNRELEASED_FOLDER) {
+            if folder.ends_with(UNRELEASED_FOLDER) {
+                let at = Timestamp(period.since.unwrap().0 + 1_000);
+                assert_eq!(contenders_at(&console, at).await[0], ["worker-1"]);
+            } else {
                 assert_history(&console).await;
             }
         }

@@ -33,6 +33,7 @@ mod reader;
 mod removals;
 mod retention;
 mod row;
+mod row_upgrade;
 mod sample_upgrade;
 #[cfg(test)]
 mod stored_bytes;

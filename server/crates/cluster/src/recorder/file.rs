@@ -26,7 +26,7 @@ use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_protocol::tree::location::Location;
 use zooscope_protocol::{Declaration, Queue, SessionId, Timestamp, ZnodePath};
 
-pub(super) use self::schema::{SCHEMA, create_database};
+pub(super) use self::schema::{SCHEMA, SCHEMA_WITHOUT_BLOCKS, create_database};
 use super::block::{self, MAX_ROWS};
 use super::lock_filter;
 use super::row::{Row, TurnCount};

@@ -23,9 +23,16 @@ const PAGE_BYTES: u32 = 512;
 
 /// The values and sessions that the kept rows refer to.
 #[derive(Debug, Default)]
-struct References {
+pub(super) struct References {
     values: HashSet<i64>,
     sessions: HashSet<i64>,
+}
+
+impl References {
+    pub(super) fn add(&mut self, row: &Row) {
+        self.values.extend(row.recipe.into_iter().chain(row.name));
+        self.sessions.insert(row.record.stat.ephemeral_owner);
+    }
 }
 
 /// Replaces a file by a copy that has the znodes that `keep` accepts, their clients, and all queue
@@ -39,10 +46,23 @@ pub(super) fn replace(
     thinned: Option<&str>,
     keep: impl FnMut(&ZnodeRecord) -> bool,
 ) -> Result<(), Error> {
+    rewrite(file, |source, copy| {
+        let references = copy_znodes(source, copy, thinned.is_none(), keep)?;
+        copy_other_tables(source, copy, references)?;
+        copy.execute("UPDATE period SET thinned = ?, items = NULL", [thinned])?;
+        Ok(())
+    })
+}
+
+/// Replaces a file by a new one, atomically. `fill` gets the old file and the empty new one.
+pub(super) fn rewrite(
+    file: &Path,
+    fill: impl FnOnce(&Connection, &Connection) -> rusqlite::Result<()>,
+) -> Result<(), Error> {
     let copy = file.with_extension(EXTENSION);
     std::fs::remove_file(&copy).ok();
 
-    let replaced = write_copy(file, &copy, thinned, keep).and_then(|()| install(&copy, file));
+    let replaced = write_copy(file, &copy, fill).and_then(|()| install(&copy, file));
     if replaced.is_err() {
         std::fs::remove_file(&copy).ok();
     }
@@ -52,8 +72,7 @@ pub(super) fn replace(
 fn write_copy(
     file: &Path,
     path: &Path,
-    thinned: Option<&str>,
-    keep: impl FnMut(&ZnodeRecord) -> bool,
+    fill: impl FnOnce(&Connection, &Connection) -> rusqlite::Result<()>,
 ) -> Result<(), Error> {
     let source = open_read_only(file)?;
 
@@ -62,9 +81,7 @@ fn write_copy(
     copy.pragma_update(None, "journal_mode", "memory")?;
     let copy = copy.transaction()?;
 
-    let references = copy_znodes(&source, &copy, thinned.is_none(), keep)?;
-    copy_other_tables(&source, &copy, references)?;
-    copy.execute("UPDATE period SET thinned = ?, items = NULL", [thinned])?;
+    fill(&source, &copy)?;
     Ok(copy.commit()?)
 }
 
@@ -89,10 +106,7 @@ fn copy_znodes(
             return Ok(());
         }
 
-        references
-            .values
-            .extend(row.recipe.into_iter().chain(row.name));
-        references.sessions.insert(row.record.stat.ephemeral_owner);
+        references.add(&row);
 
         let end = record.end;
         rows.push(Row { end, ..row });
@@ -106,7 +120,7 @@ fn copy_znodes(
     Ok(references)
 }
 
-fn copy_other_tables(
+pub(super) fn copy_other_tables(
     source: &Connection,
     copy: &Connection,
     references: References,
@@ -143,7 +157,9 @@ fn copy_table(
     let mut select = source.prepare(&format!("SELECT * FROM {table}"))?;
     let columns = select.column_count();
     let placeholders = vec!["?"; columns].join(", ");
-    let mut insert = copy.prepare(&format!("INSERT INTO {table} VALUES ({placeholders})"))?;
+    let names = Vec::from_iter(select.column_names()).join(", ");
+    let sql = format!("INSERT INTO {table} ({names}) VALUES ({placeholders})");
+    let mut insert = copy.prepare(&sql)?;
 
     let mut rows = select.query([])?;
     while let Some(row) = rows.next()? {

@@ -15,6 +15,12 @@ pub(in crate::recorder) const SCHEMA: DatabaseSchema = DatabaseSchema {
     steps: &[TABLES, CLIENT_NAMES, LOCATIONS, BLOCKS, LEAVE_OUT, ITEMS],
 };
 
+/// The versions that have a table with one row for each znode.
+pub(in crate::recorder) const SCHEMA_WITHOUT_BLOCKS: DatabaseSchema = DatabaseSchema {
+    steps: &[TABLES, CLIENT_NAMES, LOCATIONS],
+    ..SCHEMA
+};
+
 /// The first version of the tables. Times are in milliseconds by the console's clock, except for
 /// `ctime`. `mtime` is relative to `ctime`.
 const TABLES: &str = "
@@ -42,8 +48,8 @@ const CLIENT_NAMES: &str = "ALTER TABLE znode ADD COLUMN client_name INTEGER;";
 const LOCATIONS: &str =
     "CREATE TABLE location (session INTEGER PRIMARY KEY, location TEXT NOT NULL) STRICT;";
 
-/// Replaces the tables `znode` and `missed` by compressed blocks. A file in the old format loses
-/// its rows, and its whole period becomes a gap.
+/// Replaces the tables `znode` and `missed` by compressed blocks. This step turns the whole period
+/// of a file into a gap, so a file with rows goes through `row_upgrade` instead.
 ///
 /// - The columns `znodes` hold a compressed block of rows.
 /// - `block` also has the time range of its rows, whether they describe the znodes of locks, and a
@@ -108,25 +114,20 @@ mod tests {
     use zooscope_protocol::history::RecordingGap;
 
     use super::*;
-    use crate::recorder::folder::folder_bytes;
     use crate::recorder::periods::Periods;
 
+    /// A data folder can have files that an earlier release has emptied with this step.
     #[test]
-    fn file_of_the_format_before_becomes_a_gap() {
+    fn file_that_the_step_has_emptied_is_a_gap() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("000001.db");
         std::fs::write(&path, "").unwrap();
 
-        let before = DatabaseSchema {
-            steps: &[TABLES, CLIENT_NAMES, LOCATIONS],
-            ..SCHEMA
-        };
-        let old = before.open(&path, "off").unwrap();
-        old.execute_batch(
-            "INSERT INTO period VALUES (100, 200, NULL); INSERT INTO value VALUES (1, zeroblob(1000000))",
-        )
-        .unwrap();
+        let old = SCHEMA_WITHOUT_BLOCKS.open(&path, "off").unwrap();
+        old.execute_batch("INSERT INTO period VALUES (100, 200, NULL)")
+            .unwrap();
         drop(old);
+        SCHEMA.open(&path, "off").unwrap();
 
         let expected = RecordingGap {
             since: Timestamp(100),
@@ -136,6 +137,5 @@ mod tests {
         let periods = Periods::load(folder.path());
         assert_eq!(periods.gaps(), [expected]);
         assert!(periods.files[0].is_older_format() && periods.full_since().is_none());
-        assert!(folder_bytes(folder.path()) < 200_000);
     }
 }

@@ -14,8 +14,9 @@ use zooscope_protocol::history::RecordingGap;
 
 use super::{Periods, RecordedFile};
 use crate::database::is_damage;
-use crate::recorder::file::SCHEMA;
+use crate::recorder::file::{Error, SCHEMA, SCHEMA_WITHOUT_BLOCKS};
 use crate::recorder::folder::{DAMAGED_EXTENSION, file_path, numbers};
+use crate::recorder::row_upgrade;
 
 impl Periods {
     /// Reads the periods of all files in the folder. An unreadable file leaves a gap, and a damaged
@@ -26,12 +27,12 @@ impl Periods {
             .map(|number| file_path(folder, number));
 
         let load = |path: PathBuf| match open_upgraded(&path)
-            .and_then(|file| read_period(&file, &path))
+            .and_then(|file| Ok(read_period(&file, &path)?))
         {
             Ok(file) => Some(file),
             Err(error) => {
                 tracing::warn!(path = %path.display(), %error, "a file of the recording cannot be read");
-                if is_damage(&error) {
+                if matches!(&error, Error::Database(error) if is_damage(error)) {
                     std::fs::rename(&path, path.with_extension(DAMAGED_EXTENSION)).ok();
                 }
                 None
@@ -48,19 +49,15 @@ impl Periods {
     }
 }
 
-fn open_upgraded(path: &Path) -> rusqlite::Result<Connection> {
-    let file = open_read_only(path)?;
-    let version = database_version(&file)?;
+fn open_upgraded(path: &Path) -> Result<Connection, Error> {
+    let version = database_version(&open_read_only(path)?)?;
 
-    if version != 0 && version != i64::from(SCHEMA.version()) {
-        drop(file);
-        let file = SCHEMA.open(path, "normal")?;
-        // A migration may have deleted most rows. If reclaiming their space fails here, it is
-        // reclaimed when the file is thinned out.
-        file.execute_batch("VACUUM").ok();
-        return Ok(file);
+    if (1..=i64::from(SCHEMA_WITHOUT_BLOCKS.version())).contains(&version) {
+        row_upgrade::upgrade(path)?;
+    } else if version != 0 && version != i64::from(SCHEMA.version()) {
+        return Ok(SCHEMA.open(path, "normal")?);
     }
-    Ok(file)
+    Ok(open_read_only(path)?)
 }
 
 fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<RecordedFile> {
