@@ -240,3 +240,27 @@ fn unknown_mode_gets_no_advice() {
         assert!(!text.contains("Start the"), "{text}");
     }
 }
+
+mod heavy {
+    use super::*;
+
+    #[test]
+    fn last_partition_of_a_large_cluster_is_checked() {
+        let state = |topic: u32, partition: u32| {
+            format!("/kafka/brokers/topics/t{topic}/partitions/{partition}/state")
+        };
+        let mut zk = cluster();
+        for number in 0..60_000 {
+            zk.create(
+                &state(100 + number / 100, number % 100),
+                0,
+                br#"{"leader":1}"#,
+            );
+        }
+        assert!(problems(&later(&zk.revision(), 300)).is_empty());
+
+        zk.create(&state(999, 0), 0, br#"{"leader":-1}"#);
+        let [problem] = problems(&later(&zk.revision(), 300)).try_into().unwrap();
+        assert_contains(&problem, "1 partition without a leader");
+    }
+}

@@ -17,9 +17,6 @@ use crate::tree::Znode;
 
 mod migration;
 
-/// A limit for the work of each check, because the checks run once a second.
-const MAX_SCANNED: usize = 50_000;
-
 /// The directories in which topic deletions and partition reassignments wait for the controller.
 const QUEUES: &[&str] = &["admin/delete_topics", "brokers/topics"];
 
@@ -196,7 +193,7 @@ fn stalled_reassignments(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
             brokers(&partition["replicas"]).collect(),
         ))
     });
-    let started = topics.children().take(MAX_SCANNED);
+    let started = topics.children();
     let started = started.filter_map(|(name, topic)| Some((name, reassignment_targets(topic)?)));
 
     let mut waiting = BTreeMap::new();
@@ -315,12 +312,10 @@ fn offline_partitions(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
             .as_ref()
             .is_some_and(|(_, list)| list.child(topic).is_some())
     };
-    let mut offline = partitions
-        .take(MAX_SCANNED)
-        .filter(|(topic, _, partition)| {
-            let state = partition.child("state");
-            state.is_some_and(has_no_leader) && !is_deleted(topic)
-        });
+    let mut offline = partitions.filter(|(topic, _, partition)| {
+        let state = partition.child("state");
+        state.is_some_and(has_no_leader) && !is_deleted(topic)
+    });
 
     let Some((topic, number, _)) = offline.next() else {
         return;
