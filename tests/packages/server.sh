@@ -58,6 +58,10 @@ test -z "$(systemd-analyze verify zooscope.service 2>&1)"
 curl -f --retry 10 --retry-connrefused --cacert "$SSL_CERT_FILE" -c /tmp/cookies -H "Origin: $ZOOSCOPE_URL" -H 'X-Zooscope: 1' \
   --json '{"user": "ann", "password": "correct horse battery"}' "$ZOOSCOPE_URL/api/v1/login"
 curl -f --cacert "$SSL_CERT_FILE" -b /tmp/cookies "$ZOOSCOPE_URL/api/v1/audit?outcome=done" | grep -c 'The worker hangs'
+# A reload with an invalid file fails, and the console keeps running.
+echo 'unknown_key = 1' >>/etc/zooscope/zooscope.toml
+if systemctl reload zooscope; then exit 1; fi
+systemctl is-active zooscope
 dpkg --purge zooscope
 test "$(systemctl is-active zooscope)" = inactive
 test -s /var/lib/zooscope/audit.db
