@@ -10,6 +10,7 @@ mod memory;
 mod mirror;
 mod options;
 mod problems;
+mod record_upgrade;
 mod recorder;
 mod recordings;
 mod replay_recorder;
@@ -32,8 +33,9 @@ pub use mirror::{
 pub use options::{AdminUrl, HistoryLimits, Options, ReadRate};
 pub use problems::{
     Alert, AlertListener, AlertRecord, AlertState, AuditStatus, IncidentRecord, Monitor, MuteScope,
-    ProblemHistory, Problems, upgrade_findings,
+    ProblemHistory, Problems,
 };
+pub use record_upgrade::upgrade_findings;
 pub use recorder::{ChangesQuery, ItemsQuery, LockRecords, Recorder};
 pub use recordings::Recordings;
 pub use servers::{QueryCounts, WATCHES_INTERVAL};

@@ -13,7 +13,6 @@
 mod alerts;
 mod incident_record;
 mod incidents;
-mod merged_types;
 mod monitor;
 mod mute;
 mod relearning;
@@ -23,7 +22,6 @@ mod store;
 
 pub use alerts::{Alert, AlertRecord, AlertState};
 pub use incident_record::IncidentRecord;
-pub use merged_types::upgrade_findings;
 pub use monitor::{AlertListener, Monitor};
 pub use mute::MuteScope;
 pub use rows::{ProblemHistory, Problems};

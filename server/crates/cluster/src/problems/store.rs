@@ -8,7 +8,7 @@ use zooscope_protocol::access::redact::Masks;
 use super::alerts::{AlertRecord, Alerts};
 use super::incident_record::IncidentRecord;
 use super::incidents::Incidents;
-use super::merged_types::upgrade_findings;
+use crate::record_upgrade::upgrade_findings;
 
 /// The unsaved incidents and alerts, by id. `None` stands for a record that was removed.
 #[derive(Debug)]

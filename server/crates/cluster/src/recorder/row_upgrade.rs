@@ -6,16 +6,15 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rusqlite::{Connection, params};
-use serde::Deserialize as _;
-use serde_json::{Value, json};
 use zooscope_model::{CountedTurn, Record, TurnOutcome};
 use zooscope_protocol::history::event::ContenderEnd;
-use zooscope_protocol::{Queue, SessionId, Stat, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
 use super::block::MAX_ROWS;
 use super::file::{Error, SCHEMA_WITHOUT_BLOCKS, insert_blocks};
 use super::row::{Row, TurnCount};
 use super::thinned_copy::{References, copy_other_tables, rewrite};
+use crate::record_upgrade::upgrade_findings;
 
 /// The values of the column `znode.cause`, from 0. A negative cause is the id in the table `value`
 /// of the session that deleted the znode.
@@ -142,26 +141,17 @@ fn time(row: &rusqlite::Row<'_>, column: &str) -> rusqlite::Result<Option<Timest
     Ok(row.get::<_, Option<i64>>(column)?.map(Timestamp))
 }
 
-/// Renames the field `system` of each queue sample. A finding whose form has changed would make its
-/// whole sample unreadable, so such a sample keeps only its figures.
+/// Upgrades the fields and findings in each sample of a queue.
 fn upgrade_samples(copy: &Connection) -> rusqlite::Result<()> {
     let mut select = copy.prepare("SELECT rowid, sample FROM queue_sample WHERE sample NOTNULL")?;
     let mut update = copy.prepare("UPDATE queue_sample SET sample = ? WHERE rowid = ?")?;
 
     let mut rows = select.query([])?;
     while let Some(row) = rows.next()? {
-        let Ok(Value::Object(mut fields)) = serde_json::from_str(row.get_ref(1)?.as_str()?) else {
+        let Ok(mut sample) = serde_json::from_str(row.get_ref(1)?.as_str()?) else {
             continue;
         };
-        if let Some(application) = fields.remove("system") {
-            fields.insert("application".to_owned(), application);
-        }
-
-        let mut sample = Value::Object(fields);
-        if Queue::deserialize(&sample).is_err() {
-            sample["findings"] = json!([]);
-            sample["protection"] = Value::Null;
-        }
+        upgrade_findings(&mut sample);
         update.execute(params![sample.to_string(), row.get::<_, i64>(0)?])?;
     }
     Ok(())
@@ -189,7 +179,7 @@ mod tests {
             CASE n WHEN 1 THEN 3 WHEN 2 THEN -3 END FROM turn;
         INSERT INTO missed VALUES (1, 450, 12);
         INSERT INTO queue_sample VALUES (4, 500, '{"path":"/mail","kind":"fifo","recipe":["kazoo.Queue"],"system":"Solr",
-            "confidence":"certain","depth":3,"trend":[],"findings":[{"code":"of_another_form"}]}');
+            "confidence":"certain","depth":3,"trend":[],"findings":[]}');
     "#;
 
     #[test]

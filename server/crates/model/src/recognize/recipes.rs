@@ -403,8 +403,10 @@ pub(crate) fn lock_by_recipe(
         return Some(lock);
     }
 
+    // A recipe may have gained names at its start since the lock was recorded.
+    let recorded = Vec::from_iter(names.0.iter().map(String::as_str));
     let named = all_recipes().filter_map(|(application, recipe)| match recipe.structure {
-        Structure::Lock(kind, rule) if recipe.names.iter().eq(&names.0) => {
+        Structure::Lock(kind, rule) if recipe.names.ends_with(&recorded) => {
             Some((application, recipe, kind, rule))
         }
         _ => None,
@@ -413,7 +415,11 @@ pub(crate) fn lock_by_recipe(
     // The variants of a recipe have the same names, so choose the one that best fits the directory
     // and the confidence.
     let (application, recipe, kind, rule) = named.min_by_key(|(_, recipe, _, rule)| {
-        (!rule.applies_to(directory), recipe.confidence != confidence)
+        (
+            recipe.names.len(),
+            !rule.applies_to(directory),
+            recipe.confidence != confidence,
+        )
     })?;
     let mut lock = DetectedLock::new(directory, recipe, kind, rule);
     if matches!(confidence, Confidence::Observed | Confidence::Declared) {

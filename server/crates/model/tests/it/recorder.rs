@@ -113,6 +113,21 @@ fn recorded_fixtures_have_the_same_views() {
     }
 }
 
+/// The recordings of older data folders have this recipe without its first name.
+#[test]
+fn lock_is_rebuilt_after_its_recipe_has_gained_a_name() {
+    let mut zk = TestTree::default();
+    zk.create("/locks/report/lock-0000000000", 1, b"ann");
+    zk.create("/locks/report/lock-0000000001", 2, b"bob");
+    let live = zk.revision();
+
+    let mut znodes = recorded_znodes(&live);
+    let directory = znodes.get_mut(&at("/locks/report")).unwrap();
+    let first_name = directory.recipe.as_mut().unwrap().recipe.0.remove(0);
+    assert_eq!(first_name, "zookeeper-docs.Lock");
+    assert_same_views(&live, &znodes, "without the first name");
+}
+
 /// The contenders of several libraries. `{n}` is a number that is never used twice, and `{hex}` and
 /// `{guid}` are derived from it.
 const CONTENDERS: [&str; 12] = [

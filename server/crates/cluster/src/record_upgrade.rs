@@ -1,13 +1,23 @@
-//! Upgrades saved incidents, alerts and notifications that contain one of the three finding types
-//! that were merged into `held_long`.
+//! Upgrades saved incidents, alerts and notifications that have the former name of a field, or one
+//! of the three finding types that were merged into `held_long`.
 
 use serde_json::{Value, json};
+use zooscope_protocol::finding::holds::HoldStart;
 use zooscope_protocol::{FindingCode, Timestamp};
 
 /// The codes that now stand for [`FindingCode::HeldLong`].
 const MERGED_TYPES: [&str; 3] = ["contenders_give_up", "overdue_hold", "self_wait"];
 
-/// Converts the findings of the old types anywhere in saved JSON. Their facts are converted instead
+/// The names of fields and variants in a data folder of layout 5, each with its current name.
+const RENAMED_FIELDS: [(&str, &str); 5] = [
+    ("culprits", "blockers"),
+    ("cure", "fix"),
+    ("has_cure", "has_fix"),
+    ("other_system", "other_application"),
+    ("system", "application"),
+];
+
+/// Converts the old fields and findings anywhere in saved JSON. Facts are converted instead
 /// of dropped, because masks are applied to facts.
 pub fn upgrade_findings(json: &mut Value) {
     upgrade(json, &json!(Timestamp::default()));
@@ -16,6 +26,16 @@ pub fn upgrade_findings(json: &mut Value) {
 /// Converts a JSON value recursively. `since` is the start time of the nearest enclosing record.
 fn upgrade(json: &mut Value, since: &Value) {
     let since = json.get("since").unwrap_or(since).clone();
+
+    if let Some(fields) = json.as_object_mut() {
+        for (old, new) in RENAMED_FIELDS {
+            let renamed = fields.remove(old).map(|value| (new.to_owned(), value));
+            fields.extend(renamed);
+        }
+        if fields.contains_key("held_s") && fields.get("is_exact") == Some(&json!(true)) {
+            fields.insert("start".to_owned(), json!(HoldStart::Acquired));
+        }
+    }
 
     if let Some(code) = MERGED_TYPES.into_iter().find(|code| json["code"] == *code) {
         json["code"] = json!(FindingCode::HeldLong);
@@ -57,6 +77,22 @@ mod tests {
     use zooscope_protocol::Finding;
 
     use super::*;
+    use crate::IncidentRecord;
+
+    #[test]
+    fn incident_of_layout_5_keeps_its_finding() {
+        let holder = json!({"znode": "/l/a", "session": "0x07"});
+        let since = Timestamp(60_000);
+        let hold = json!({"lock": "/l", "holder": holder, "since": since, "is_exact": true, "held_s": 480, "waiter_count": 7});
+        let finding = json!({"code": "held_long", "sentence": "", "fact": {"held_long": {"hold": hold}}, "severity": "warn", "about": {"lock": "/l"}, "members": []});
+        let harm = json!({"level": "warn", "blocked": 7});
+        let mut record = json!({"id": 1, "finding": finding, "since": since, "sessions": [], "symptoms": [], "clients": [], "harm": harm, "culprits": []});
+        upgrade_findings(&mut record);
+
+        let record: IncidentRecord = serde_json::from_value(record).unwrap();
+        let hold = record.finding.long_hold().unwrap();
+        assert_eq!((hold.waiter_count, hold.start), (7, HoldStart::Acquired));
+    }
 
     #[test]
     fn merged_findings_keep_their_holder_and_their_meaning() {
