@@ -70,8 +70,10 @@ async fn report_of_a_stuck_lock_has_its_explanation() {
     take_turns(&fixture).await;
 
     let clients = [fixture.client().await, fixture.client().await];
-    join(&clients[0], "report").await;
+    let holder = join(&clients[0], "report").await;
     join(&clients[1], "web").await;
+    // Without this watch, the problem would become that of a waiter that never wakes.
+    let _watch = clients[1].check_and_watch_stat(&holder).await.unwrap();
 
     let key = format!("lock:{LOCK}");
     let report = wait_for_report(&fixture.console, &key, "## Contention").await;
