@@ -477,9 +477,19 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
             )
         }
     };
-    let focus = needed_subtree(&view);
-    let connecting = Client::connect_for(&flags.connection, is_past, None, &focus);
-    let client = until_interrupted(connecting).await?;
+    tokio::select! {
+        result = connect_and_show(&view, flags, is_past) => result,
+        () = signals::interrupted() => if flags.watch { Ok(()) } else { Err(Failure::runtime("interrupted")) },
+    }
+}
+
+async fn connect_and_show(
+    view: &ViewCommand,
+    flags: &ViewFlags,
+    is_past: bool,
+) -> Result<(), Failure> {
+    let focus = needed_subtree(view);
+    let client = Client::connect_for(&flags.connection, is_past, None, &focus).await?;
     if client.is_direct() && matches!(view, ViewCommand::Problems { .. }) && !flags.watch {
         note!(
             "Stalled queues, problems of the ensemble, some faults of applications and some locks of unknown libraries are found only \
@@ -487,10 +497,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         );
     }
 
-    tokio::select! {
-        result = show(&client, &view, flags, is_past) => result,
-        () = signals::interrupted() => if flags.watch { Ok(()) } else { Err(Failure::runtime("interrupted")) },
-    }
+    show(&client, view, flags, is_past).await
 }
 
 /// Returns the subtree that a view depends on. It is the whole tree if the output has locks, queues
@@ -516,9 +523,7 @@ fn needed_subtree(view: &ViewCommand) -> ZnodePath {
 async fn until_interrupted<T>(
     command: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
-    // The signal handlers must be installed before the command creates a temporary folder.
     tokio::select! {
-        biased;
         () = signals::interrupted() => Err(Failure::runtime("interrupted")),
         result = command => result,
     }

@@ -210,10 +210,7 @@ async fn run(
     let stop = &app.stop;
     let tasks = &app.tasks;
     let limits = || ConnectionLimits::new(&app.config);
-    tokio::spawn(stop_on_signal_or_failure(
-        app.clone(),
-        signals::terminal_closed(),
-    ));
+    tokio::spawn(stop_on_signal_or_failure(app.clone()));
     tasks.spawn_lasting(
         "reload",
         reload::reload_on_sighup(app.clone(), console.clusters.clone()),
@@ -307,21 +304,27 @@ async fn bind(key: &'static str, address: SocketAddr) -> Result<(TcpListener, So
     Ok((listener, address))
 }
 
-async fn stop_on_signal_or_failure(app: App, terminal_closed: impl Future<Output = ()>) {
-    // After SIGTERM, the readiness probe fails but the console still serves for a while, so that a
-    // load balancer can move its traffic away.
-    let drain = async {
-        signals::terminated().await;
-        app.draining.cancel();
-        tokio::time::sleep(app.config.listen.drain).await;
-    };
-    tokio::select! {
-        _ = tokio::signal::ctrl_c() => {}
-        () = drain => {}
-        () = terminal_closed => {}
-        _ = app.tasks.failed() => {}
+/// Listens from the moment of this call, so that no signal is lost once the server is ready.
+fn stop_on_signal_or_failure(app: App) -> impl Future<Output = ()> {
+    let (ctrl_c, terminated) = (signals::ctrl_c(), signals::terminated());
+    let terminal_closed = signals::terminal_closed();
+
+    async move {
+        // After SIGTERM, the readiness probe fails but the console still serves for a while, so
+        // that a load balancer can move its traffic away.
+        let drain = async {
+            terminated.await;
+            app.draining.cancel();
+            tokio::time::sleep(app.config.listen.drain).await;
+        };
+        tokio::select! {
+            () = ctrl_c => {}
+            () = drain => {}
+            () = terminal_closed => {}
+            _ = app.tasks.failed() => {}
+        }
+        app.stop.cancel();
     }
-    app.stop.cancel();
 }
 
 /// Opens the data folder and starts the mirrors, without a listener. `address` is used for the

@@ -7,8 +7,8 @@ use std::io::{BufRead, BufReader, IsTerminal as _};
 use anyhow::Context as _;
 use clap::Args;
 use serde_json::{Value, json};
-use zooscope_host::TERMINAL_FILE;
 use zooscope_host::secret::random_id;
+use zooscope_host::{TERMINAL_FILE, signals};
 use zooscope_protocol::action::job::{JobAction, JobRequest, SelectedJob, Selection};
 use zooscope_protocol::action::operation::{
     ApprovalRequired, Operation, OperationPlanBody, PlanRequest,
@@ -25,14 +25,13 @@ use super::client::{Client, ConnectionFlags, from_json, hide_direct_flags};
 use super::completeness::{
     CompletenessFlag, Omissions, OrderFlag, with_accepting_flag, with_reference,
 };
-use super::jobs::{self, Interrupt};
 use super::lock_argument::LockArgument;
 use super::plans::describe;
 use super::source::Source;
 use super::table::cell;
 use super::terminal::{Stream, Tone, note_unwrapped};
 use super::views::holder;
-use super::{Failure, one_line, print};
+use super::{Failure, jobs, one_line, print};
 
 const CANCELLED: &str = "cancelled; nothing was changed";
 const NOTHING_TO_WRITE: &str = "nothing to write";
@@ -257,7 +256,7 @@ pub(super) async fn execute(
 
     // Execute the plan. A job would continue without this process, so Ctrl-C is caught before the
     // request that starts the job.
-    let interrupt = body.plan.is_job().then(Interrupt::listen);
+    let interrupt = body.plan.is_job().then(signals::interrupted);
     let command = ExecutePlan {
         id: body.plan.digest.clone(),
     };
@@ -288,7 +287,7 @@ pub(super) async fn execute(
 async fn wait_for_end(
     client: &Client,
     answer: Value,
-    interrupt: Option<Interrupt>,
+    interrupt: Option<impl Future<Output = ()>>,
 ) -> Result<(Execution, Value), Failure> {
     if from_json::<ApprovalRequired>(&answer).is_ok() {
         return Ok((Execution::AwaitsApproval, answer));

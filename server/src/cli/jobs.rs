@@ -3,8 +3,6 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use futures::FutureExt as _;
-use futures::future::BoxFuture;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use serde_json::Value;
 use zooscope_host::signals;
@@ -25,27 +23,12 @@ const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const RESULTS_PER_PAGE: u32 = 1_000;
 const BAR_TEMPLATE: &str = "{wide_bar} {human_pos} of {human_len}{msg}";
 
-/// A listener that catches Ctrl-C and SIGTERM from the moment it is created.
-pub(super) struct Interrupt(BoxFuture<'static, ()>);
-
-impl Interrupt {
-    pub(super) fn listen() -> Self {
-        let mut signal = signals::interrupted().boxed();
-
-        // Polling the future once installs the signal handlers.
-        match (&mut signal).now_or_never() {
-            Some(()) => Self(std::future::ready(()).boxed()),
-            None => Self(signal),
-        }
-    }
-}
-
 /// Shows the progress of a job until it ends, and returns the JSON of the finished operation. The
 /// first interrupt stops the job, and the second one only stops waiting for it.
 pub(super) async fn follow(
     client: &Client,
     job: &Operation,
-    interrupt: Interrupt,
+    interrupt: impl Future<Output = ()>,
 ) -> Result<Value, Failure> {
     // The bar is drawn only if the standard error is a terminal.
     let style = ProgressStyle::with_template(BAR_TEMPLATE).context("cannot draw a progress bar")?;
@@ -54,8 +37,8 @@ pub(super) async fn follow(
         .with_finish(ProgressFinish::AndClear);
 
     let stop = async {
-        interrupt.0.await;
-        let Interrupt(again) = Interrupt::listen();
+        interrupt.await;
+        let again = signals::interrupted();
         bar.suspend(|| note!("Stopping after the current transaction."));
 
         let command = StopJob { id: job.id.clone() };

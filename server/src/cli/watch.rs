@@ -56,9 +56,7 @@ pub(super) async fn run(flags: &WatchFlags) -> Result<(), Failure> {
         return Err(Failure::usage(format!("--from: {NO_EVENTS_IN_FILES}")));
     }
 
-    // The signal handlers must be installed before the client creates its temporary folder.
     tokio::select! {
-        biased;
         () = signals::interrupted() => Ok(()),
         result = follow(flags) => result,
     }

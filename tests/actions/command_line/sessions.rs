@@ -51,7 +51,8 @@ async fn no_session_outlives_its_process() {
 
         let pid = Pid::from_raw(process.id().unwrap().cast_signed()).unwrap();
         kill_process(pid, signal).unwrap();
-        process.wait().await.unwrap();
+        let exit = tokio::time::timeout(TIMEOUT, process.wait()).await;
+        exit.expect("the signal ends the command").unwrap();
         assert_no_session(&server, command).await;
     }
 

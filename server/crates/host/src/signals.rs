@@ -1,9 +1,13 @@
 //! Requests from outside to stop or to reload: signals on Linux and macOS, and the events of a
 //! console window on Windows.
 //!
-//! All functions need a Tokio runtime.
+//! All functions need a Tokio runtime, and listen from the moment of their call. Tokio never gives
+//! a signal its default effect back, so one that arrives between two listeners is lost. Keep one
+//! listener for all steps of a command, or create the next before the last is dropped.
 
+use std::future::{pending, poll_fn};
 use std::io;
+use std::task::{Context, Poll};
 
 #[cfg(unix)]
 use self::unix as system;
@@ -27,24 +31,31 @@ impl ReloadRequests {
     }
 }
 
-/// Waits for Ctrl-C, for the terminal to close, or for any event that [`terminated`] waits for. The
-/// first poll installs the handlers.
-pub async fn interrupted() {
-    tokio::select! {
-        _ = tokio::signal::ctrl_c() => {}
-        () = terminated() => {}
-        () = terminal_closed() => {}
+/// Waits for Ctrl-C, for the terminal to close, or for any event that [`terminated`] waits for.
+pub fn interrupted() -> impl Future<Output = ()> {
+    let (ctrl_c, terminated, terminal_closed) = (ctrl_c(), terminated(), terminal_closed());
+    async {
+        tokio::select! {
+            () = ctrl_c => {}
+            () = terminated => {}
+            () = terminal_closed => {}
+        }
     }
+}
+
+/// Waits for Ctrl-C.
+pub fn ctrl_c() -> impl Future<Output = ()> {
+    system::ctrl_c()
 }
 
 /// Waits for SIGTERM. On Windows it waits for Ctrl-Break, a shutdown, or the closing of the console
 /// window.
-pub async fn terminated() {
-    system::terminated().await;
+pub fn terminated() -> impl Future<Output = ()> {
+    system::terminated()
 }
 
-/// Returns a future that completes when the terminal of this process closes. It listens from the
-/// moment of this call. On Windows, the process is ended five seconds after the terminal closes.
+/// Waits for the terminal of this process to close. On Windows, the process is ended five seconds
+/// later.
 ///
 /// Call it before [`ReloadRequests::listen`]. Otherwise the process would survive a terminal that
 /// closes between the two calls.
@@ -59,11 +70,24 @@ pub fn survive_file_size_limit() {
     unix::handle_file_size_signal();
 }
 
+/// Waits for the next event of a listener, or for ever if the system has refused the listener.
+async fn next<L>(
+    listener: io::Result<L>,
+    receive: fn(&mut L, &mut Context<'_>) -> Poll<Option<()>>,
+) {
+    match listener {
+        Ok(mut listener) => poll_fn(|context| receive(&mut listener, context)).await,
+        Err(_) => pending().await,
+    };
+}
+
 #[cfg(unix)]
 mod unix {
     use std::io::{self, IsTerminal as _};
 
     use tokio::signal::unix::{Signal, SignalKind, signal};
+
+    use super::next;
 
     pub(super) type Hangups = Signal;
 
@@ -71,11 +95,12 @@ mod unix {
         signal(SignalKind::hangup())
     }
 
-    pub(super) async fn terminated() {
-        match signal(SignalKind::terminate()) {
-            Ok(mut signal) => drop(signal.recv().await),
-            Err(_) => std::future::pending().await,
-        }
+    pub(super) fn ctrl_c() -> impl Future<Output = ()> {
+        next(signal(SignalKind::interrupt()), Signal::poll_recv)
+    }
+
+    pub(super) fn terminated() -> impl Future<Output = ()> {
+        next(signal(SignalKind::terminate()), Signal::poll_recv)
     }
 
     pub(super) fn terminal_closed() -> impl Future<Output = ()> {
@@ -107,7 +132,9 @@ mod unix {
 mod windows {
     use std::io;
 
-    use tokio::signal::windows::{CtrlClose, ctrl_break, ctrl_close, ctrl_shutdown};
+    use tokio::signal::windows::{self, CtrlBreak, CtrlC, CtrlClose, CtrlShutdown};
+
+    use super::next;
 
     /// A placeholder that is never created, because Windows has no SIGHUP.
     pub(super) type Hangups = tokio::sync::mpsc::Receiver<()>;
@@ -116,26 +143,48 @@ mod windows {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    pub(super) async fn terminated() {
-        let (Ok(mut breaks), Ok(mut shutdowns)) = (ctrl_break(), ctrl_shutdown()) else {
-            return std::future::pending().await;
-        };
+    pub(super) fn ctrl_c() -> impl Future<Output = ()> {
+        next(windows::ctrl_c(), CtrlC::poll_recv)
+    }
 
-        tokio::select! {
-            _ = breaks.recv() => {}
-            _ = shutdowns.recv() => {}
-            () = terminal_closed() => {}
+    pub(super) fn terminated() -> impl Future<Output = ()> {
+        let ctrl_break = next(windows::ctrl_break(), CtrlBreak::poll_recv);
+        let shutdown = next(windows::ctrl_shutdown(), CtrlShutdown::poll_recv);
+        let terminal_closed = terminal_closed();
+        async {
+            tokio::select! {
+                () = ctrl_break => {}
+                () = shutdown => {}
+                () = terminal_closed => {}
+            }
         }
     }
 
     pub(super) fn terminal_closed() -> impl Future<Output = ()> {
-        wait_for_close(ctrl_close().ok())
+        next(windows::ctrl_close(), CtrlClose::poll_recv)
     }
+}
 
-    async fn wait_for_close(closes: Option<CtrlClose>) {
-        let Some(mut closes) = closes else {
-            return std::future::pending().await;
-        };
-        closes.recv().await;
+#[cfg(all(test, unix))]
+mod tests {
+    use std::time::Duration;
+
+    use rustix::process::{Signal, getpid, kill_process};
+    use tokio::time::timeout;
+
+    use super::interrupted;
+
+    #[tokio::test]
+    async fn signal_before_the_first_poll_is_not_lost() {
+        const LIMIT: Duration = Duration::from_secs(20);
+
+        for signal in [Signal::INT, Signal::TERM] {
+            let (first, second) = (interrupted(), interrupted());
+            kill_process(getpid(), signal).unwrap();
+
+            // The signal has been delivered completely before `second` is polled.
+            timeout(LIMIT, first).await.unwrap();
+            timeout(LIMIT, second).await.unwrap();
+        }
     }
 }
