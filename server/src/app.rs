@@ -1,6 +1,8 @@
 //! The state of the server. Only the submodules [`read`] and `visible` can reach the unredacted
 //! clusters.
 
+mod access_check;
+mod data_rows;
 pub(crate) mod item_selection;
 pub mod read;
 mod setting_rights;
@@ -11,6 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use zooscope_cluster::{ChangeReceiver, Cluster, Demand, MemoryBudget, MirrorStats};
 use zooscope_host::secret::Secret;
@@ -21,6 +24,7 @@ use zooscope_protocol::history::event::EventNote;
 use zooscope_protocol::history::item_history::ItemAction;
 use zooscope_protocol::{Capabilities, Refusal, SessionId, Timestamp, ZnodePath, Zxid};
 
+use self::access_check::AccessCheck;
 use crate::access::visibility::VisibleRevisions;
 use crate::access::{Authenticator, Authorizer, Permission, Principal};
 use crate::alerts::{Alerts, Detection};
@@ -31,6 +35,8 @@ use crate::quota::{BodyQuota, SharedQuota};
 use crate::recipes::Recipes;
 use crate::uploads::Uploads;
 
+pub use access_check::{Denial, Verdicts};
+pub use data_rows::{DataRow, data_paths_of_content};
 pub use visible::{
     EventCursor, MirrorStatus, VisibleCluster, left_out_refusal, missing_znode, read_refusal,
 };
@@ -185,6 +191,7 @@ pub struct MirroredCluster {
     unredacted: Cluster,
     /// The newest revision as restricted users see it.
     visible: Arc<VisibleRevisions>,
+    access_check: Arc<AccessCheck>,
 }
 
 /// The cluster that a request names, together with the caller of the request.
@@ -204,11 +211,23 @@ impl MirroredCluster {
             instance: STARTED.fetch_add(1, Ordering::Relaxed),
             unredacted: cluster,
             visible: Arc::default(),
+            access_check: Arc::default(),
         }
     }
 
     pub fn capabilities(&self) -> Capabilities {
         self.unredacted.capabilities()
+    }
+
+    /// Finds the znodes among `paths` whose data must be withheld, because ZooKeeper has not
+    /// confirmed at or after `since` that the console may read them.
+    pub async fn check_access(&self, paths: &[ZnodePath], since: Instant) -> Verdicts {
+        if self.capabilities() == Capabilities::DATA_DIRECTORY {
+            return Verdicts::unconfirmed(&[]);
+        }
+
+        let mirror = self.unredacted.mirror();
+        self.access_check.run(mirror, paths, since).await
     }
 
     /// Frees the cached restricted revisions if the mirror has dropped its tree.

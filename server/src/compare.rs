@@ -499,7 +499,12 @@ impl Side {
             return Ok(None);
         }
 
-        let (data, mut acl) = tokio::try_join!(self.data(path), self.acl(path))?;
+        let (mut data, mut acl) = tokio::try_join!(self.data(path), self.acl(path))?;
+        if let Some(cluster) = &self.reader
+            && cluster.is_withdrawn(path).await
+        {
+            data = None;
+        }
         redact_acl(acl.as_deref_mut().unwrap_or_default(), role);
 
         Ok(Some(ZnodeContent {

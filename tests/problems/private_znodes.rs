@@ -1,6 +1,8 @@
 //! Znodes that the console may not read. ZooKeeper 3.9 sends no event about them and withholds
 //! their stat.
 
+use std::time::Duration;
+
 use harness::history::wait_for_recording;
 use harness::private::{self, contend, loosen, tighten, wait_for_order};
 use harness::zookeeper::{
@@ -11,7 +13,11 @@ use serde_json::Value;
 use zookeeper_client::{Client, CreateMode};
 use zooscope_protocol::api::ZnodeValue;
 use zooscope_protocol::history::LockTimeline;
-use zooscope_protocol::{Action, ClusterStatus, RefusalCode, SessionId};
+use zooscope_protocol::stream::codec::Codec;
+use zooscope_protocol::stream::view::EventFilter;
+use zooscope_protocol::{
+    Action, ChildRange, ClusterStatus, RefusalCode, SessionId, View, ZnodePath,
+};
 
 async fn start(options: Options) -> (Fixture, Client) {
     let fixture = Fixture::start_with(options, "").await;
@@ -394,6 +400,160 @@ async fn data_leaves_the_console_when_read_is_taken_away() {
         !children.contains("c2Vjb25k"),
         "`second` in base64: {children}"
     );
+}
+
+/// A way to get the data of a queue's items from the console.
+#[derive(Debug)]
+enum Route {
+    Http(String),
+    Stream(View),
+}
+
+impl Route {
+    /// Returns each route that lists the items of a queue with their data.
+    fn lists(queue: &str) -> Vec<Self> {
+        let path = ZnodePath::parse(queue).unwrap();
+        let children = ChildRange {
+            values: true,
+            ..ChildRange::first(path.clone(), 10)
+        };
+        let events = EventFilter {
+            path: Some(path.clone()),
+            query: String::new(),
+            limit: 10,
+        };
+
+        vec![
+            Self::Http(format!("children?path={queue}&values=true")),
+            Self::Http(format!("queues/items?path={queue}")),
+            Self::Http(format!("events?path={queue}")),
+            Self::Http(format!("search?q=path:{queue}/*%20/(open|shut)-data/")),
+            Self::Stream(View::Children(children)),
+            Self::Stream(View::Journal(events)),
+            Self::Stream(View::Queue {
+                path,
+                start: 0,
+                limit: 10,
+            }),
+        ]
+    }
+
+    async fn read(&self, console: &Console) -> String {
+        match self {
+            Self::Http(url) => {
+                let url = format!("/clusters/test/{url}");
+                console.get_json::<Value>(&url).await.to_string()
+            }
+            Self::Stream(view) => {
+                let mut stream = console.stream(Codec::Json).await;
+                let id = stream.load(view.clone()).await;
+                serde_json::to_string(&stream.content(id)).unwrap()
+            }
+        }
+    }
+}
+
+/// The data of two items, each as text and in base64. A search must match the whole text.
+const OPEN_DATA: [&str; 2] = ["open-data", "b3Blbi1kYXRh"];
+const CLOSED_DATA: [&str; 2] = ["shut-data", "c2h1dC1kYXRh"];
+
+fn has_data(answer: &str, data: [&str; 2]) -> bool {
+    data.iter().any(|form| answer.contains(form))
+}
+
+/// Creates a queue with two items, and returns the path of the one with [`CLOSED_DATA`].
+async fn fill_queue(console: &Console, owner: &Client, queue: &str) -> String {
+    let items = [0, 1].map(|number| format!("{queue}/entry-100-{number:010}"));
+    zookeeper::put(owner, &items[0], OPEN_DATA[0].as_bytes()).await;
+    zookeeper::put(owner, &items[1], CLOSED_DATA[0].as_bytes()).await;
+    console.wait_for_items(queue, 2).await;
+    items[1].clone()
+}
+
+async fn wait_for_closed_data(console: &Console, route: &Route) {
+    eventually("the route shows the data", TIMEOUT, async || {
+        let answer = route.read(console).await;
+        has_data(&answer, CLOSED_DATA).then_some(()).ok_or(answer)
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn no_route_shows_data_right_after_read_is_taken_away() {
+    let (fixture, owner) = start(zookeeper::options()).await;
+    let console = &fixture.console;
+
+    // Each route gets a queue of its own, because the first check also informs the mirror.
+    for index in 0..Route::lists("/q").len() {
+        let queue = format!("/q{index}");
+        let route = &Route::lists(&queue)[index];
+        let closed = fill_queue(console, &owner, &queue).await;
+        wait_for_closed_data(console, route).await;
+
+        tighten(&owner, &closed).await;
+        let answer = route.read(console).await;
+        assert!(!has_data(&answer, CLOSED_DATA), "{route:?}: {answer}");
+        assert!(has_data(&answer, OPEN_DATA), "{route:?}: {answer}");
+    }
+
+    let closed = fill_queue(console, &owner, "/single").await;
+    let path = ZnodePath::parse(&closed).unwrap();
+    let route = Route::Stream(View::Node { path });
+    wait_for_closed_data(console, &route).await;
+    tighten(&owner, &closed).await;
+    assert!(!has_data(&route.read(console).await, CLOSED_DATA));
+}
+
+#[tokio::test]
+async fn events_of_a_deleted_znode_follow_its_parent() {
+    let (fixture, owner) = start(zookeeper::options()).await;
+    let console = &fixture.console;
+    let route = Route::Http("events?path=/q".to_owned());
+
+    let item = fill_queue(console, &owner, "/q").await;
+    wait_for_closed_data(console, &route).await;
+    owner.delete(&item, None).await.unwrap();
+    assert!(has_data(&route.read(console).await, CLOSED_DATA));
+
+    tighten(&owner, "/q").await;
+    assert!(!has_data(&route.read(console).await, CLOSED_DATA));
+}
+
+#[tokio::test]
+async fn outage_keeps_names_and_the_data_of_open_pages() {
+    let (fixture, proxy) = Fixture::start_behind_proxy("").await;
+    let console = &fixture.console;
+    fill_queue(console, &fixture.client().await, "/q").await;
+
+    let mut stream = console.stream(Codec::Json).await;
+    let queue = View::Queue {
+        path: ZnodePath::parse("/q").unwrap(),
+        start: 0,
+        limit: 10,
+    };
+    let id = stream.load(queue).await;
+
+    proxy.cut();
+    for route in Route::lists("/q") {
+        let answer = route.read(console).await;
+        assert!(
+            answer.contains("entry-100-0000000000"),
+            "{route:?}: {answer}"
+        );
+        assert!(!has_data(&answer, OPEN_DATA), "{route:?}: {answer}");
+    }
+
+    // The page is checked again after five seconds.
+    let following = async {
+        loop {
+            stream.next().await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(7), following)
+        .await
+        .ok();
+    let shown = serde_json::to_string(&stream.content(id)).unwrap();
+    assert!(has_data(&shown, OPEN_DATA), "{shown}");
 }
 
 #[tokio::test]

@@ -1,10 +1,10 @@
 //! A cluster as one caller may see it, either now or at a chosen moment of a data directory.
 //! Everything that this module returns to code outside `app` is redacted.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
+use tokio::time::Instant;
 use zooscope_cluster::{
     ContentionCounters, EventFeed, FilesReader, IncidentRecord, MirrorStats, Problems,
     QueueCounters, Reread, zookeeper,
@@ -21,12 +21,14 @@ use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::history::problem::{CausesQuery, Caveats, CaveatsQuery};
 use zooscope_protocol::stream::view::{EventFilter, Journal, LeftOutQuery, NodeQuery, StatusQuery};
 use zooscope_protocol::{
-    AclEntry, Capabilities, ClusterStatus, Fallback, LeftOut, Node, Refusal, RevisionId, Role,
-    Stat, Timestamp, ZnodePath, Zxid,
+    AclEntry, ClusterStatus, Fallback, LeftOut, Node, Refusal, RevisionId, Role, Stat, Timestamp,
+    ZnodePath, Zxid,
 };
 use zooscope_replay::Position;
 
 use super::MirroredCluster;
+use super::access_check::{Denial, Verdicts};
+use super::data_rows::{DataRow, data_paths};
 use crate::access::Visibility;
 use crate::access::visibility::{VisibleRevision, VisibleRevisions, redact_acl};
 use crate::alerts;
@@ -430,20 +432,22 @@ impl VisibleCluster {
         self.cluster.unredacted.mirror().reader()?.data(path).await
     }
 
-    /// Asks ZooKeeper which of these znodes the console can no longer read, because no event
-    /// reports a new ACL. Returns `None` if ZooKeeper does not answer.
-    pub(super) async fn find_withdrawn(&self, paths: &[ZnodePath]) -> Option<HashSet<ZnodePath>> {
-        const TIMEOUT: Duration = Duration::from_secs(5);
+    /// Removes the data from each row unless ZooKeeper confirms that the console may still read its
+    /// znode. `parent` is the znode whose children or items the rows are.
+    pub async fn check_rows(&self, rows: &mut [impl DataRow], parent: &ZnodePath) -> Verdicts {
+        let paths = data_paths(&*rows, parent);
+        let verdicts = self.cluster.check_access(&paths, Instant::now()).await;
 
-        if paths.is_empty() || self.cluster.capabilities() == Capabilities::DATA_DIRECTORY {
-            return Some(HashSet::new());
-        }
+        verdicts.apply(rows, parent);
+        verdicts
+    }
 
-        let mirror = self.cluster.unredacted.mirror();
-        let reader = mirror.reader().ok()?;
-        let revision = mirror.current();
-        let found = tokio::time::timeout(TIMEOUT, reader.find_withdrawn(&revision.tree, paths));
-        found.await.ok()?.ok()
+    /// Returns whether ZooKeeper no longer lets the console read a znode. While ZooKeeper does not
+    /// answer, the mirror decides.
+    pub async fn is_withdrawn(&self, path: &ZnodePath) -> bool {
+        let paths = std::slice::from_ref(path);
+        let verdicts = self.cluster.check_access(paths, Instant::now()).await;
+        verdicts.denials.get(path) == Some(&Denial::Withdrawn)
     }
 
     /// Reads the ACL of a znode from ZooKeeper, within the same limits as [`Self::read_data`].

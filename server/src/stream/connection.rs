@@ -74,6 +74,8 @@ enum Event {
     /// A subscribed view may have new content.
     ViewsChanged,
     UpdateDue,
+    /// The data of a view has been checked, and this update has waited for that.
+    Checked(Option<Update>),
     HeartbeatDue,
 }
 
@@ -219,6 +221,7 @@ impl<'a> Connection<'a> {
                 Event::ClustersReplaced => self.on_clusters_replaced().await?,
                 Event::ViewsChanged => self.changed_at = Some(Instant::now()),
                 Event::UpdateDue => self.on_update_due().await?,
+                Event::Checked(update) => self.on_checked(update).await?,
                 Event::HeartbeatDue => self.on_heartbeat_due().await?,
             }
         }
@@ -242,6 +245,7 @@ impl<'a> Connection<'a> {
             () = changed(&mut self.mirror_changes, shows_journal), if !has_unsent_change => Event::ViewsChanged,
             _ = self.operation_changes.changed(), if !has_unsent_change && shows_operations => Event::ViewsChanged,
             () = sleep_until(update_due), if has_unsent_change && self.flow.is_drawn() => Event::UpdateDue,
+            update = self.subscriptions.finish_check() => Event::Checked(update),
             _ = self.heartbeats.tick() => Event::HeartbeatDue,
         }
     }
@@ -325,7 +329,7 @@ impl<'a> Connection<'a> {
         self.views.stale.set(false);
         let updates = self.subscriptions.updates(&self.views);
 
-        if updates.is_empty() {
+        if updates.is_empty() && self.subscriptions.checking_since().is_none() {
             self.update_interval
                 .record_empty_update(Instant::now(), started.elapsed());
         } else {
@@ -352,6 +356,12 @@ impl<'a> Connection<'a> {
         self.send_updates(&updates).await
     }
 
+    async fn on_checked(&mut self, update: Option<Update>) -> Result<(), Disconnect> {
+        // The view may have changed during its check.
+        self.changed_at.get_or_insert_with(Instant::now);
+        self.send_updates(update.as_slice()).await
+    }
+
     /// Ends the connection if the user is signed out or the browser is silent. Otherwise sends a
     /// heartbeat, followed by fresh views if the policy has changed.
     async fn on_heartbeat_due(&mut self) -> Result<(), Disconnect> {
@@ -363,7 +373,9 @@ impl<'a> Connection<'a> {
         }
 
         request_session_details(self.app, &self.subscriptions);
-        let heartbeat = heartbeat(self.app, &self.clusters, time_since(self.changed_at));
+        let held_back =
+            time_since(self.changed_at).max(time_since(self.subscriptions.checking_since()));
+        let heartbeat = heartbeat(self.app, &self.clusters, held_back);
         self.browser.send(&heartbeat).await?;
 
         // A new policy may hide what the browser shows, so this update bypasses the update interval
@@ -371,8 +383,8 @@ impl<'a> Connection<'a> {
         let policy_version = self.app.authorizer.change_count();
         if policy_version != self.policy_version {
             self.policy_version = policy_version;
+            self.subscriptions.invalidate();
             self.send_newest_views().await?;
-            self.subscriptions.repeat_past_views();
             self.send_past_views().await?;
         }
         Ok(())

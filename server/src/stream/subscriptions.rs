@@ -3,11 +3,15 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, OnceLock, Weak};
+use std::task::Poll;
 
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use hyper::body::{Buf, Bytes};
 use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::time::{Duration, Instant};
+use tokio_util::task::AbortOnDropHandle;
 use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal, StreamRefusal};
 use zooscope_protocol::fact::Verbatim;
@@ -19,7 +23,10 @@ use zooscope_protocol::{
 };
 
 use crate::access::Visibility;
-use crate::app::EventCursor;
+use crate::app::{Denial, EventCursor, Verdicts, data_paths_of_content};
+
+/// How long an open view relies on ZooKeeper's answer that the console may read a znode.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Provides the content of views to the subscriptions of one browser.
 pub(super) trait ViewSource {
@@ -31,6 +38,15 @@ pub(super) trait ViewSource {
         view: &View,
         cursor: &mut EventCursor,
     ) -> Option<(RevisionId, Arc<SharedView>)>;
+
+    /// Finds the znodes whose data must be withheld. Answers that ZooKeeper has given since `since`
+    /// are reused.
+    fn check_access(
+        &self,
+        cluster: &str,
+        paths: Arc<[ZnodePath]>,
+        since: Instant,
+    ) -> BoxFuture<'static, Verdicts>;
 
     fn has_cluster(&self, cluster: &str) -> bool {
         let status = self.view(cluster, &View::Status, &mut EventCursor::default());
@@ -99,11 +115,28 @@ struct Subscription {
     at: Option<Timestamp>,
     /// Whether a view of the past still has to be sent. Live views ignore this flag.
     is_due: bool,
+    /// The newest content, which may have data that must be withheld.
+    newest: Option<(RevisionId, Arc<SharedView>)>,
+    check: Check,
     /// The last content that was sent. `None` for a view of the past.
     sent: Option<(RevisionId, Arc<SharedView>)>,
     /// The [`ViewSource::version`] at the last update.
     version: Option<u64>,
     cursor: EventCursor,
+}
+
+/// The state of the check that the data in a subscription's newest content must pass. The check
+/// runs in a task, so that a slow ZooKeeper delays neither the other views nor the heartbeats.
+#[derive(Debug)]
+enum Check {
+    Due,
+    Running {
+        started: Instant,
+        task: AbortOnDropHandle<Verdicts>,
+    },
+    Done {
+        as_of: Instant,
+    },
 }
 
 impl Subscriptions {
@@ -153,6 +186,8 @@ impl Subscriptions {
                     view,
                     at,
                     is_due: true,
+                    newest: None,
+                    check: Check::Due,
                     sent: None,
                     version: None,
                     cursor: EventCursor::default(),
@@ -201,12 +236,13 @@ impl Subscriptions {
         past.collect()
     }
 
-    /// Marks all views of the past to be sent again, which is needed when the user's visibility has
-    /// changed.
-    pub(super) fn repeat_past_views(&mut self) {
-        self.subscriptions
-            .values_mut()
-            .for_each(|subscription| subscription.is_due = true);
+    /// Marks all views of the past to be sent again, and holds back the content that waits for its
+    /// check. Both are needed when the user's visibility has changed.
+    pub(super) fn invalidate(&mut self) {
+        for subscription in self.subscriptions.values_mut() {
+            subscription.is_due = true;
+            subscription.check = Check::Due;
+        }
     }
 
     /// Resets all subscriptions, so that each gets a new snapshot. This is needed when the clusters
@@ -218,6 +254,8 @@ impl Subscriptions {
         let mut refusals = Vec::new();
         for (id, subscription) in &mut self.subscriptions {
             subscription.is_due = true;
+            subscription.newest = None;
+            subscription.check = Check::Due;
             subscription.sent = None;
             subscription.version = None;
             subscription.cursor = EventCursor::default();
@@ -240,7 +278,8 @@ impl Subscriptions {
             .any(|(_, view)| matches!(view, View::Operations { .. }))
     }
 
-    /// Returns an update for each subscription whose view has changed since the last call.
+    /// Returns an update for each subscription whose view has changed since the last call. A
+    /// view for which ZooKeeper must be asked gets its update from [`Self::finish_check`] instead.
     pub(super) fn updates(&mut self, source: &impl ViewSource) -> Vec<Update> {
         let updates = self
             .subscriptions
@@ -248,13 +287,40 @@ impl Subscriptions {
             .filter_map(|(id, subscription)| subscription.update(*id, source));
         updates.collect()
     }
+
+    /// Returns the start of the oldest running check.
+    pub(super) fn checking_since(&self) -> Option<Instant> {
+        let checks = self.subscriptions.values().map(|it| &it.check);
+        let starts = checks.filter_map(|check| match check {
+            Check::Running { started, .. } => Some(*started),
+            Check::Due | Check::Done { .. } => None,
+        });
+        starts.min()
+    }
+
+    /// Waits until a check ends, and returns the update that has waited for it, if there is one.
+    /// This future can be cancelled safely.
+    pub(super) async fn finish_check(&mut self) -> Option<Update> {
+        std::future::poll_fn(|context| {
+            for (id, subscription) in &mut self.subscriptions {
+                if let Check::Running { task, .. } = &mut subscription.check
+                    && let Poll::Ready(verdicts) = task.poll_unpin(context)
+                {
+                    return Poll::Ready(subscription.release(*id, verdicts.ok()));
+                }
+            }
+            Poll::Pending
+        })
+        .await
+    }
 }
 
 impl Subscription {
-    /// Returns a snapshot the first time, and afterwards the delta to the content that was last
-    /// sent. Returns `None` if nothing has changed, and for a view of the past.
+    /// Reads the newest content, and starts its check if it is new or its last check is old.
+    /// Returns the update if the check needs no request to ZooKeeper. Returns `None` for a view of
+    /// the past.
     fn update(&mut self, id: SubscriptionId, source: &impl ViewSource) -> Option<Update> {
-        if self.at.is_some() {
+        if self.at.is_some() || matches!(self.check, Check::Running { .. }) {
             return None;
         }
 
@@ -264,7 +330,63 @@ impl Subscription {
             return None;
         }
 
-        let (revision, view) = source.view(&self.cluster, &self.view, &mut self.cursor)?;
+        if let Some((revision, view)) = source.view(&self.cluster, &self.view, &mut self.cursor) {
+            let earlier = self.newest.replace((revision, view.clone()));
+            if earlier.is_none_or(|(_, earlier)| !Arc::ptr_eq(&earlier, &view)) {
+                self.check = Check::Due;
+            }
+        }
+        if matches!(self.check, Check::Done { as_of } if as_of.elapsed() < RECHECK_INTERVAL) {
+            return None;
+        }
+
+        let paths = self.newest.as_ref()?.1.data_paths(&self.view).clone();
+        if paths.is_empty() {
+            return self.release(id, None);
+        }
+
+        // A first snapshot is checked like the answer to an HTTP request, without older answers.
+        let started = Instant::now();
+        let since = self
+            .sent
+            .as_ref()
+            .and(started.checked_sub(RECHECK_INTERVAL));
+        let mut check = source.check_access(&self.cluster, paths, since.unwrap_or(started));
+        if let Some(verdicts) = (&mut check).now_or_never() {
+            return self.release(id, Some(verdicts));
+        }
+
+        let task = AbortOnDropHandle::new(tokio::spawn(check));
+        self.check = Check::Running { started, task };
+        None
+    }
+
+    /// Removes the denied data from the newest content. Without verdicts, all data is denied.
+    /// Returns a snapshot the first time, and afterwards the delta to the content that was last
+    /// sent, or `None` if nothing has changed.
+    fn release(&mut self, id: SubscriptionId, verdicts: Option<Verdicts>) -> Option<Update> {
+        self.check = Check::Due;
+        let (revision, mut view) = self.newest.clone()?;
+        let mut verdicts =
+            verdicts.unwrap_or_else(|| Verdicts::unconfirmed(view.data_paths(&self.view)));
+        self.check = Check::Done {
+            as_of: verdicts.as_of,
+        };
+
+        // While ZooKeeper does not answer, a page keeps the data that it already has.
+        if let Some((_, sent)) = self.sent.as_ref().filter(|_| !verdicts.denials.is_empty()) {
+            for path in sent.data_paths(&self.view).iter() {
+                if verdicts.denials.get(path) == Some(&Denial::Unconfirmed) {
+                    verdicts.denials.remove(path);
+                }
+            }
+        }
+        if !verdicts.denials.is_empty() {
+            let mut content = view.content.value.clone();
+            verdicts.apply_to_content(&mut content, &parent_of(&self.view));
+            view = SharedView::new(content, None);
+        }
+
         let update = match &self.sent {
             None => Update::Snapshot {
                 id,
@@ -282,6 +404,10 @@ impl Subscription {
 
         Some(update)
     }
+}
+
+fn parent_of(view: &View) -> ZnodePath {
+    view.path().cloned().unwrap_or_else(ZnodePath::root)
 }
 
 impl Update {
@@ -390,6 +516,7 @@ pub(super) struct SharedView {
     previous: Weak<Self>,
     /// The difference to `previous`.
     delta: OnceLock<Option<Arc<EncodedValue<Delta>>>>,
+    data_paths: OnceLock<Arc<[ZnodePath]>>,
 }
 
 impl SharedView {
@@ -399,7 +526,14 @@ impl SharedView {
             content: EncodedValue::new(content),
             previous,
             delta: OnceLock::new(),
+            data_paths: OnceLock::new(),
         })
+    }
+
+    /// Returns the znodes whose data the content has. `view` is the view that has this content.
+    fn data_paths(&self, view: &View) -> &Arc<[ZnodePath]> {
+        self.data_paths
+            .get_or_init(|| data_paths_of_content(&self.content.value, &parent_of(view)).into())
     }
 
     /// Returns the delta from the content that a browser has to this content, or `None` if nothing
@@ -524,19 +658,25 @@ fn validate(view: &View, at: Option<Timestamp>, capabilities: Capabilities) -> R
 
 #[cfg(test)]
 mod tests {
-    use std::cell::RefCell;
+    use std::cell::{Cell, RefCell};
 
-    use zooscope_protocol::stream::view::ChildList;
-    use zooscope_protocol::{RefusalCode, Replica};
+    use zooscope_protocol::stream::view::{ChildList, QueueDetail};
+    use zooscope_protocol::{Item, RefusalCode, Replica};
 
     use super::*;
 
     /// A source with the single cluster `demo`, whose views all contain the same number.
-    struct CountingSource(RefCell<(u64, Arc<SharedView>)>);
+    struct CountingSource {
+        state: RefCell<(u64, Arc<SharedView>)>,
+        checks: Cell<u32>,
+    }
 
     impl CountingSource {
         fn new() -> Self {
-            Self(RefCell::new((0, SharedView::new(Self::content(0), None))))
+            Self {
+                state: RefCell::new((0, SharedView::new(Self::content(0), None))),
+                checks: Cell::new(0),
+            }
         }
 
         fn content(total: u32) -> Content {
@@ -547,7 +687,7 @@ mod tests {
         }
 
         fn advance(&self, total: u32) {
-            let mut state = self.0.borrow_mut();
+            let mut state = self.state.borrow_mut();
             *state = (
                 state.0 + 1,
                 SharedView::new(Self::content(total), Some(&state.1)),
@@ -562,8 +702,58 @@ mod tests {
             _: &View,
             _: &mut EventCursor,
         ) -> Option<(RevisionId, Arc<SharedView>)> {
-            let state = self.0.borrow();
+            let state = self.state.borrow();
             (cluster == "demo").then(|| (RevisionId(state.0), state.1.clone()))
+        }
+
+        /// Withdraws every znode from the second check on, after a round trip of 100 ms.
+        fn check_access(
+            &self,
+            _: &str,
+            paths: Arc<[ZnodePath]>,
+            _: Instant,
+        ) -> BoxFuture<'static, Verdicts> {
+            let is_withdrawn = self.checks.replace(self.checks.get() + 1) > 0;
+            let withdrawn = paths.iter().filter(|_| is_withdrawn);
+            let verdicts = Verdicts {
+                denials: withdrawn
+                    .map(|path| (path.clone(), Denial::Withdrawn))
+                    .collect(),
+                as_of: Instant::now(),
+            };
+            Box::pin(tokio::time::sleep(Duration::from_millis(100)).map(|()| verdicts))
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn open_view_loses_withdrawn_data_at_the_next_check() {
+        let item = Item {
+            preview: zooscope_protocol::Bytes(b"secret".to_vec()),
+            ..Item::default()
+        };
+        let queue = |item: Item| {
+            Content::Queue(QueueDetail {
+                items: vec![item],
+                ..QueueDetail::default()
+            })
+        };
+        let source = CountingSource::new();
+        source.state.borrow_mut().1 = SharedView::new(queue(item.clone()), None);
+
+        let mut subscriptions = Subscriptions::new(1);
+        let mut replica = Replica::default();
+        let (id, subscribe) = replica.subscribe("demo", View::Overview, None);
+        send(&mut subscriptions, &subscribe, &source).unwrap();
+
+        for (checks, expected) in [(1, queue(item)), (2, queue(Item::default()))] {
+            assert!(subscriptions.updates(&source).is_empty());
+            let update = subscriptions.finish_check().await.unwrap();
+            deliver(vec![update], &mut replica);
+            assert_eq!(replica.content(id), Some(&expected));
+
+            assert!(subscriptions.updates(&source).is_empty());
+            assert_eq!(source.checks.get(), checks);
+            tokio::time::advance(RECHECK_INTERVAL).await;
         }
     }
 
@@ -675,7 +865,7 @@ mod tests {
         assert_eq!(subscriptions.take_past_views(), [expected]);
         assert_eq!(subscriptions.take_past_views(), []);
 
-        subscriptions.repeat_past_views();
+        subscriptions.invalidate();
         assert_eq!(subscriptions.take_past_views().len(), 1);
         let (_, journal) = replica.subscribe(
             "demo",

@@ -4,16 +4,20 @@ use std::cell::{Cell, LazyCell};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
+use tokio::time::Instant;
 use zooscope_cluster::Problems;
 use zooscope_model::views::ContentSource;
 use zooscope_protocol::action::refusal::StreamRefusal;
 use zooscope_protocol::history::problem::ProblemKey;
-use zooscope_protocol::{Capabilities, Content, QueueKind, Refusal, RevisionId, Timestamp, View};
+use zooscope_protocol::{
+    Capabilities, Content, QueueKind, Refusal, RevisionId, Timestamp, View, ZnodePath,
+};
 
 use super::subscriptions::{SharedView, ViewCache, ViewSource};
 use crate::access::{Principal, Visibility};
 use crate::actions::Actions;
-use crate::app::{App, EventCursor, VisibleCluster};
+use crate::app::{App, EventCursor, Verdicts, VisibleCluster};
 
 /// The views as one user may see them.
 pub(super) struct UserViews<'a> {
@@ -92,6 +96,21 @@ impl ViewSource for UserViews<'_> {
                     newest,
                     SharedView::new(Content::Operations(operations), None),
                 )
+            }
+        })
+    }
+
+    fn check_access(
+        &self,
+        cluster: &str,
+        paths: Arc<[ZnodePath]>,
+        since: Instant,
+    ) -> BoxFuture<'static, Verdicts> {
+        let cluster = self.app.cluster(cluster);
+        Box::pin(async move {
+            match cluster {
+                Some(cluster) => cluster.check_access(&paths, since).await,
+                None => Verdicts::unconfirmed(&paths),
             }
         })
     }

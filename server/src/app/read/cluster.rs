@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use strum::IntoEnumIterator as _;
 use zooscope_model::views::NamedHostsQuery;
+use zooscope_protocol::access::redact::Redact as _;
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::api::request::{
     ClientHostsRequest, EnsembleRequest, EventsRequest, OversizeRequest, PermissionsRequest,
@@ -12,7 +13,7 @@ use zooscope_protocol::api::request::{
 use zooscope_protocol::api::{JournalPage, PermissionBody, PermissionsBody};
 use zooscope_protocol::cluster::ensemble::{ClientHosts, Ensemble, WatchLimit};
 use zooscope_protocol::cluster::memory::Oversize;
-use zooscope_protocol::{Refusal, Role};
+use zooscope_protocol::{Refusal, Role, ZnodePath};
 
 use super::{Read, Source, check_limit};
 use crate::access::Permission;
@@ -71,7 +72,13 @@ impl Read for EventsRequest {
         let reader = &source.visible.visibility;
 
         let journal = source.unredacted.mirror().journal();
-        Ok(journal.page(self.after, self.path.as_ref(), limit, reader))
+        let mut page = journal.page(self.after, self.path.as_ref(), limit, reader);
+
+        // The masks are applied first, so that ZooKeeper is not asked about masked data.
+        page.redact(reader);
+        let root = ZnodePath::root();
+        source.visible.check_rows(&mut page.events, &root).await;
+        Ok(page)
     }
 }
 

@@ -61,12 +61,12 @@ impl Read for QueueItemsRequest {
         let visible = source.visible.at(self.at, None).await?;
         let revision = visible.revision();
         let filter = QueueFilter {
-            queue: self.path,
+            queue: self.path.clone(),
             filter: self.filter.filter(|text| !text.trim().is_empty()),
             ..QueueFilter::default()
         };
 
-        scan_items(
+        let mut items = scan_items(
             &visible,
             revision,
             filter,
@@ -90,6 +90,9 @@ impl Read for QueueItemsRequest {
                 }))
             },
         )
-        .await
+        .await?;
+
+        visible.check_rows(&mut items.page.items, &self.path).await;
+        Ok(items)
     }
 }

@@ -12,7 +12,7 @@ use zooscope_protocol::tree::search::SearchPage;
 use zooscope_protocol::{Refusal, ZnodePath};
 
 use super::{Read, Source, check_limit, internal_error, invalid_path};
-use crate::app::VisibleCluster;
+use crate::app::{Denial, VisibleCluster};
 
 const MAX_QUERY_BYTES: usize = 1024;
 const MAX_SEARCH_TIME: Duration = Duration::from_millis(250);
@@ -75,25 +75,20 @@ impl Read for SearchRequest {
     }
 }
 
-/// Reads the matches with data again, and removes the data that the console can no longer read.
-/// Such a znode stays only if its path matches. If ZooKeeper does not answer, the page shows no
-/// data.
+/// Removes the data that the console may no longer read. Such a znode stays only if its path
+/// matches.
 async fn remove_withdrawn(
     page: &mut SearchPage,
     cluster: &VisibleCluster,
     query: &SearchQuery,
     tree: &Tree,
 ) {
-    let with_data = page.items.iter().filter(|item| item.data.is_some());
-    let paths: Vec<ZnodePath> = with_data.map(|item| item.path.clone()).collect();
+    let verdicts = cluster
+        .check_rows(&mut page.items, &ZnodePath::root())
+        .await;
 
-    let Some(withdrawn) = cluster.find_withdrawn(&paths).await else {
-        page.items.iter_mut().for_each(|item| item.data = None);
-        return;
-    };
-
-    page.items.retain_mut(|item| {
-        let removed = item.data.take_if(|_| withdrawn.contains(&item.path));
-        removed.is_none() || query.matches_without_data(tree, &item.path)
+    page.items.retain(|item| {
+        verdicts.denials.get(&item.path) != Some(&Denial::Withdrawn)
+            || query.matches_without_data(tree, &item.path)
     });
 }

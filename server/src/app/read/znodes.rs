@@ -55,14 +55,6 @@ impl Read for EarlierValuesRequest {
             return Err(current.map_or_else(missing, |_| masked).into());
         }
 
-        // The mirror drops the values of a private znode, but may not know its new ACL yet.
-        if current.is_some() {
-            let withdrawn = source.visible.find_withdrawn(std::slice::from_ref(&path));
-            if withdrawn.await.is_some_and(|paths| !paths.is_empty()) {
-                return Ok(Vec::new());
-            }
-        }
-
         let values = match source.visible.files() {
             Some((files, position)) => files.earlier_values(&path, position),
             None => source.unredacted.mirror().values().get(&path),
@@ -72,6 +64,12 @@ impl Read for EarlierValuesRequest {
         // this path before.
         let newest = current.as_ref().map(|znode| &znode.record);
         let newest = newest.or(values.first()).ok_or_else(missing)?;
+
+        // The mirror drops the values of a private znode, but may not know its new ACL yet.
+        if source.visible.is_withdrawn(&path).await {
+            return Ok(Vec::new());
+        }
+
         let own = values
             .iter()
             .filter(|value| value.stat.czxid == newest.stat.czxid);
@@ -91,7 +89,10 @@ impl Read for DeletedZnodeRequest {
         let values = mirror.values().get(&self.path);
         let is_shown =
             |value: &&Record| value.stat == tombstone.stat && visibility.can_see_data(&self.path);
-        let value = values.first().filter(is_shown).map(to_value);
+        let mut value = values.first().filter(is_shown).map(to_value);
+        if value.is_some() && source.visible.is_withdrawn(&self.path).await {
+            value = None;
+        }
 
         let name = owner_name(&source, &tombstone).await;
         let deletion = Some(DeletedZnode {
@@ -141,11 +142,15 @@ impl Read for ChildrenRequest {
             range: &range,
             after: self.after.as_deref(),
         });
-        let found = found.ok_or_else(|| missing_znode(&range.path))?;
+        let mut found = found.ok_or_else(|| missing_znode(&range.path))?;
         if found.total == 0 && source.visible.is_unreadable(&range.path) {
             return Err(ReadRefusal::ZnodeUnreadable.into());
         }
 
+        source
+            .visible
+            .check_rows(&mut found.rows, &range.path)
+            .await;
         Ok(ChildrenBody {
             sort: found.sort,
             page: Page {

@@ -48,6 +48,8 @@ struct Events {
     /// The number of the last event that readers may see. The event after it is still pending, and
     /// holds back all later ones.
     listed: u64,
+    /// How often data was removed from the events. Feeds then remove it from their copies.
+    purges: u64,
 }
 
 #[derive(Debug)]
@@ -217,7 +219,10 @@ impl Journal {
     /// Removes the data of these znodes from all events, because the console is no longer allowed
     /// to read it. `None` stands for all znodes.
     pub(super) fn forget_values(&self, paths: Option<&HashSet<&ZnodePath>>) {
-        for Entry { event, .. } in &mut self.events.lock().queue {
+        let mut events = self.events.lock();
+        events.purges += 1;
+
+        for Entry { event, .. } in &mut events.queue {
             if let Some(meaning) = &mut event.meaning
                 && meaning.value.is_some()
                 && let Some(path) = &event.path

@@ -2,6 +2,7 @@
 //! examines only the events since the previous update.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use zooscope_protocol::access::redact::Reader;
 use zooscope_protocol::history::event::Description;
@@ -20,6 +21,8 @@ pub struct EventFeed {
     rows: VecDeque<Event>,
     total: u64,
     has_dropped: bool,
+    /// The journal's number of purges at the last update.
+    purges: u64,
 }
 
 impl EventFeed {
@@ -32,8 +35,9 @@ impl EventFeed {
         reader: &dyn Reader,
     ) -> Option<view::Journal> {
         let is_first = self.cursor.is_none();
+        let mut has_changed = self.follow_purges(journal);
         let (news, has_dropped) = self.take_news(journal, filter, reader);
-        let mut has_changed = std::mem::replace(&mut self.has_dropped, has_dropped) != has_dropped;
+        has_changed |= std::mem::replace(&mut self.has_dropped, has_dropped) != has_dropped;
 
         let query = filter.query.to_lowercase();
         let words: Vec<&str> = query.split_whitespace().collect();
@@ -57,6 +61,28 @@ impl EventFeed {
     /// Returns a number that changes whenever the feed has examined new events of the journal.
     pub fn version(&self) -> u64 {
         self.cursor.unwrap_or_default()
+    }
+
+    /// Removes the data from the rows whose events in the journal no longer have it, if the journal
+    /// was purged since the last update. Returns whether the rows have changed.
+    fn follow_purges(&mut self, journal: &Journal) -> bool {
+        let events = journal.events.lock();
+        if std::mem::replace(&mut self.purges, events.purges) == events.purges {
+            return false;
+        }
+
+        let has_value = |event: &Event| event.meaning.as_ref().is_some_and(|it| it.value.is_some());
+        let mut has_changed = false;
+        for row in &mut self.rows {
+            if has_value(row)
+                && !events.get(row.seq).is_some_and(has_value)
+                && let Some(meaning) = &mut row.meaning
+            {
+                Arc::make_mut(meaning).value = None;
+                has_changed = true;
+            }
+        }
+        has_changed
     }
 
     /// Returns the events after the cursor, and whether the journal has ever dropped events. An

@@ -212,6 +212,24 @@ fn values_are_kept_only_while_they_may_be() {
 }
 
 #[test]
+fn open_feed_loses_forgotten_values() {
+    let journal = journal(10);
+    with_secret(&journal);
+
+    let mut feed = EventFeed::default();
+    let mut update = || {
+        let content = feed.update(&journal, &filter("", 10), &Unrestricted)?;
+        Some(format!("{content:?}").contains("hunter2"))
+    };
+    assert_eq!(update(), Some(true));
+
+    journal.forget_values(Some(&HashSet::from([&path("/other")])));
+    assert_eq!(update(), None);
+    journal.forget_values(Some(&HashSet::from([&path("/key")])));
+    assert_eq!(update(), Some(false));
+}
+
+#[test]
 fn late_cause_completes_the_row_of_its_deletion() {
     let journal = journal(10);
     journal.record_change(EventKind::Deleted, path("/a"), None, Zxid(1));
