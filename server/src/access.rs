@@ -11,7 +11,7 @@ use zooscope_protocol::access::auth::{AuthMode, Role};
 use zooscope_protocol::action::refusal::SignInRefusal;
 
 pub mod access_key;
-mod application_secrets;
+pub(crate) mod application_secrets;
 mod audit_damage;
 pub mod authenticator;
 pub mod authorizer;

@@ -9,7 +9,7 @@ use zooscope_host::schema::{DocumentSchema, UPGRADE_FAILPOINT, VersionError, che
 use zooscope_host::storage::{self, list_folder, lock_data_dir, write_atomic};
 use zooscope_protocol::zookeeper::path_pattern::glob_matches;
 
-use crate::access::{freeze, one_time_keys, sessions, throttle};
+use crate::access::{application_secrets, freeze, one_time_keys, sessions, throttle};
 use crate::alerts::outbox;
 use crate::audit;
 use crate::clusters::{accepted, saved};
@@ -23,8 +23,9 @@ const LAYOUT: u32 = 6;
 const FIRST_LAYOUT: u32 = 5;
 
 /// The JSON files of the folder: a pattern for each name, and its schema.
-const DOCUMENTS: [(&str, DocumentSchema); 7] = [
+const DOCUMENTS: [(&str, DocumentSchema); 8] = [
     (accepted::FILE, accepted::SCHEMA),
+    (application_secrets::FILE, application_secrets::SCHEMA),
     (freeze::FILE, freeze::SCHEMA),
     (one_time_keys::FILE, one_time_keys::SCHEMA),
     (outbox::FILES, outbox::SCHEMA),

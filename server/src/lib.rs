@@ -359,6 +359,7 @@ async fn start_with(
     };
     let authorizer = authorizer(&config)?
         .with_capabilities(capabilities)
+        .with_saved_masks(&config.data_dir)
         .with_audit_damage(audit.damage().clone());
     let authorizer = Arc::new(authorizer);
     let authenticator = Arc::new(authenticator(&config)?);

@@ -61,6 +61,8 @@ impl UsedFolder {
             zookeeper::client(&connect).await,
         ];
         zookeeper::put(&clients[0], "/old/a", b"one").await;
+        // The console recognises Kafka by this znode, and saves the masks for its secrets.
+        zookeeper::put(&clients[0], "/kafka/controller_epoch", b"1").await;
         block_lock(&clients, LOCK).await;
 
         let config = format!(

@@ -4,8 +4,9 @@
 use std::time::Duration;
 
 use harness::requirements::binary;
+use harness::user::{USERS, users_config};
 use harness::zookeeper::{self, EPHEMERAL};
-use harness::{ApiClient, Fixture, TIMEOUT, command, eventually};
+use harness::{ApiClient, Console, Fixture, TIMEOUT, command, eventually};
 use serde_json::Value;
 use zookeeper_client::Client;
 use zooscope_protocol::stream::view::{ApplicationDetail, ApplicationList};
@@ -149,6 +150,56 @@ async fn only_administrators_see_the_secrets_of_applications() {
         reads(&viewer).await.then_some(()).ok_or("masked")
     })
     .await;
+}
+
+#[tokio::test]
+async fn secrets_are_masked_with_a_chroot_inside_the_application() {
+    let server = zookeeper::start(zookeeper::options()).await;
+    let client = zookeeper::client(&server.connect()).await;
+    register_broker(&client).await;
+    zookeeper::put(&client, "/prod/events/config/topics/orders", b"ordinary").await;
+
+    let connect = format!("{}/prod/events/config", server.connect());
+    let console = Console::start_with_config(&connect, &users_config(&USERS)).await;
+    let [viewer, admin] = console.sign_in_each(["vic", "bob"]).await;
+    admin.wait_until_live(TIMEOUT).await;
+
+    for (user, path, expected) in [
+        (&viewer, "/users/alice", ""),
+        (&viewer, "/topics/orders", "ordinary"),
+        (&admin, "/users/alice", "canary"),
+    ] {
+        assert_eq!(user.node(path).await.unwrap().data.0, expected.as_bytes());
+    }
+}
+
+#[tokio::test]
+async fn masks_of_a_deleted_application_outlive_a_crash() {
+    let mut fixture = Fixture::start_with_rules("").await;
+    let client = fixture.client().await;
+    zookeeper::put(&client, "/prod/events/controller_epoch", b"1").await;
+    zookeeper::put(&client, CREDENTIAL, b"canary").await;
+    zookeeper::put(&client, "/app/config/users/alice", b"ordinary").await;
+
+    let file = fixture.console.data_dir().join("application-secrets.json");
+    eventually("the masks are saved", TIMEOUT, async || {
+        file.exists().then_some(()).ok_or(())
+    })
+    .await;
+
+    // Without this znode, nothing shows that the credential was Kafka's.
+    fixture.console.crash().await;
+    client
+        .delete("/prod/events/controller_epoch", None)
+        .await
+        .unwrap();
+    fixture.console.restart().await;
+
+    let viewer = fixture.console.sign_in("vic").await;
+    viewer.wait_until_live(TIMEOUT).await;
+    for (path, expected) in [(CREDENTIAL, ""), ("/app/config/users/alice", "ordinary")] {
+        assert_eq!(viewer.node(path).await.unwrap().data.0, expected.as_bytes());
+    }
 }
 
 #[tokio::test]

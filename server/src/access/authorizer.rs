@@ -2,13 +2,16 @@
 //! [`Authorizer::authorize`] creates.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
 use tokio_util::sync::CancellationToken;
 use zooscope_cluster::Mirror;
+use zooscope_host::error_chain;
+use zooscope_host::tasks::run_blocking;
 use zooscope_protocol::action::refusal::{AccessRefusal, ClusterRefusal, RequestRefusal};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::zookeeper::path_pattern::glob_matches;
@@ -195,11 +198,26 @@ impl Authorizer {
         }
     }
 
+    /// Keeps the masks for the secrets of applications in this data folder.
+    #[must_use]
+    pub fn with_saved_masks(self, data_dir: &Path) -> Self {
+        Self {
+            application_secrets: ApplicationSecrets::open(data_dir),
+            ..self
+        }
+    }
+
     /// Registers a cluster: applies its rules, and masks the secrets of the applications that its
-    /// mirror recognises.
-    pub fn add_cluster(&self, cluster: &str, rules: ClusterRules, mirror: Mirror) {
+    /// mirror recognises or its chroot may be part of.
+    pub fn add_cluster(
+        &self,
+        cluster: &str,
+        chroot: &ZnodePath,
+        rules: ClusterRules,
+        mirror: Mirror,
+    ) {
         self.cluster_rules.write().insert(cluster.to_owned(), rules);
-        self.application_secrets.follow(cluster, mirror);
+        self.application_secrets.follow(cluster, chroot, mirror);
         self.change_count.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -218,12 +236,29 @@ impl Authorizer {
             .unwrap_or_default()
     }
 
-    /// Regularly notes which applications exist, so that an application's secrets are masked even
-    /// if it appears and disappears between two requests.
+    /// Regularly saves which applications exist, so that an application's secrets stay masked after
+    /// it is deleted, even if that happens between two requests.
     pub async fn follow_application_secrets(self: Arc<Self>, stop: CancellationToken) {
         let mut seconds = tokio::time::interval(Duration::from_secs(1));
-        while stop.run_until_cancelled(seconds.tick()).await.is_some() {
-            self.application_secrets.remember();
+        let has_failed = Arc::new(AtomicBool::new(false));
+
+        loop {
+            let is_stopped = stop.run_until_cancelled(seconds.tick()).await.is_none();
+
+            let (this, has_failed) = (self.clone(), has_failed.clone());
+            let save = move || {
+                let saved = this.application_secrets.save();
+                if let (false, Err(error)) =
+                    (has_failed.swap(saved.is_err(), Ordering::Relaxed), saved)
+                {
+                    tracing::warn!(error = %error_chain(&error), "cannot save the masks for the secrets of applications");
+                }
+            };
+            run_blocking(save).await;
+
+            if is_stopped {
+                return;
+            }
         }
     }
 

@@ -380,8 +380,9 @@ impl RunningClusters {
             production: config.environment.production,
             read_only: config.read_only,
         };
+        let chroot = config.mirror_access.connect.chroot();
         app.authorizer
-            .add_cluster(&config.name, rules, cluster.mirror().clone());
+            .add_cluster(&config.name, chroot, rules, cluster.mirror().clone());
         app.recipes
             .add_mirror(&config.name, cluster.mirror().clone());
         if let Some(server) = config.unencrypted_server() {

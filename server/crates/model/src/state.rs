@@ -178,8 +178,13 @@ impl ClusterState {
     /// Returns patterns for the znodes in which applications keep keys or passwords. This covers
     /// the recognised applications, and any that a left-out subtree may conceal.
     pub fn application_secrets(&self) -> impl Iterator<Item = PathPattern> {
-        let recognised = self.catalog.applications.secrets();
-        recognised.chain(ApplicationRoots::left_out_secrets(&self.leave_out))
+        let concealed = ApplicationRoots::left_out_secrets(&self.leave_out);
+        self.recognised_secrets().chain(concealed)
+    }
+
+    /// Like [`Self::application_secrets`], for the recognised applications only.
+    pub fn recognised_secrets(&self) -> impl Iterator<Item = PathPattern> {
+        self.catalog.applications.secrets()
     }
 
     /// Returns the root of the known application that owns or may own a path. If the application's
