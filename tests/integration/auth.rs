@@ -209,6 +209,38 @@ async fn token_with_cookie_is_refused() {
 }
 
 #[tokio::test]
+async fn request_through_a_proxy_needs_the_key_in_mode_none() {
+    for config in ["", "auth.trust_local_users = true"] {
+        let console = Console::start_with_config(NO_ZOOKEEPER, config).await;
+        let key = std::fs::read_to_string(console.data_dir().join("access-key")).unwrap();
+        let token = format!("Bearer {}", key.trim());
+        assert_eq!(console.get("/session").await.status, 200);
+
+        for header in [
+            ("forwarded", "for=192.0.2.7"),
+            ("via", "1.1 proxy"),
+            ("x-forwarded-for", "127.0.0.1"),
+            ("x-forwarded-proto", "http"),
+            ("x-real-ip", "192.0.2.7"),
+        ] {
+            let proxied = console.with_headers(&[header]);
+            assert_eq!(proxied.get("/session").await.status, 401, "{header:?}");
+
+            let with_key = console.with_headers(&[header, ("authorization", &token)]);
+            let user: UserBody = with_key.get_json("/session").await;
+            assert_eq!(user.role, Role::Admin);
+        }
+
+        let via = ("via", "1.1 proxy");
+        let proxied = console.with_headers(&[via]);
+        let link = proxied.root_request("GET", &format!("/?key={}", key.trim()));
+        let reply = proxied.send(link).await;
+        let browser = console.with_headers(&[via, ("cookie", session_cookie(&reply).unwrap())]);
+        assert_eq!(browser.get("/session").await.status, 200);
+    }
+}
+
+#[tokio::test]
 async fn only_trusted_proxy_names_user() {
     let folder = tempfile::tempdir().unwrap();
     let secret = harness::write_private_file(folder.path(), "secret", "0123456789abcdef");

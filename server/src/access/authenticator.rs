@@ -8,8 +8,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
+use axum::http::{HeaderMap, HeaderName};
 use ipnet::IpNet;
 use parking_lot::RwLock;
 use zeroize::Zeroizing;
@@ -36,8 +36,7 @@ pub struct Authenticator {
     pub cookies: Cookies,
     pub sessions: Sessions,
     pub keys: OneTimeKeys,
-    /// The key that other users of the machine need in the mode `none`. It is `None` if all of them
-    /// are trusted.
+    /// The key that other users of the machine and the users of a proxy need in the mode `none`.
     pub access_key: Option<Secret>,
     /// The OpenID provider, in the mode `oidc`.
     pub provider: Option<Provider>,
@@ -211,7 +210,7 @@ impl Authenticator {
     /// Returns whether [`Self::authenticate`] needs to know if the peer is the console's own user
     /// (`is_own_user`), either to admit the caller or to name them.
     pub fn needs_peer_user(&self) -> bool {
-        self.access_key.is_some() || self.auth().trust_local_users
+        self.mode == AuthMode::None
     }
 
     /// Authenticates a request. `None` if it has no credentials.
@@ -233,7 +232,7 @@ impl Authenticator {
         let role_checked_at = Instant::now();
         let auth = self.auth();
         Ok(match self.mode {
-            AuthMode::None if is_own_user || auth.trust_local_users => {
+            AuthMode::None if (is_own_user || auth.trust_local_users) && !is_proxied(headers) => {
                 let mut principal = Principal::loopback(address, auth.loopback_role);
                 if is_own_user && let Some(account) = own_account() {
                     account.clone_into(&mut principal.name);
@@ -393,6 +392,14 @@ fn parse_hop(hop: &str) -> Option<IpAddr> {
         Ok(socket) => Some(socket.ip()),
         Err(_) => hop.trim_matches(['[', ']']).parse().ok(),
     }
+}
+
+/// Returns whether a request has passed a proxy that says so. The connection then belongs to the
+/// proxy, and proves nothing about the caller.
+fn is_proxied(headers: &HeaderMap) -> bool {
+    headers.keys().map(HeaderName::as_str).any(|name| {
+        matches!(name, "forwarded" | "via" | "x-real-ip") || name.starts_with("x-forwarded-")
+    })
 }
 
 fn bearer_token(headers: &HeaderMap) -> Option<&str> {

@@ -78,9 +78,10 @@ pub struct Oidc {
 }
 
 impl Auth {
-    /// Whether the console lets in its own user, and other users only with the access key.
+    /// Whether the console has an access key, for the callers that it does not trust by their
+    /// connection.
     pub fn has_access_key(&self) -> bool {
-        self.mode == AuthMode::None && !self.trust_local_users
+        self.mode == AuthMode::None
     }
 
     /// Returns a copy without users, tokens and roles. What remains are the settings that cannot be

@@ -52,16 +52,18 @@ pub(super) fn describe_cluster(cluster: &config::Cluster) -> String {
 
 pub(super) fn describe_auth_mode(config: &Config) -> String {
     match config.auth.mode {
-        AuthMode::None if config.auth.has_access_key() && !socket_owner::is_supported() => format!(
-            "no sign-in: every user needs a link with a key, which gives the role {}",
-            config.auth.loopback_role
-        ),
-        AuthMode::None if config.auth.has_access_key() => format!(
+        AuthMode::None if !config.auth.trust_local_users && !socket_owner::is_supported() => {
+            format!(
+                "no sign-in: every user needs a link with a key, which gives the role {}",
+                config.auth.loopback_role
+            )
+        }
+        AuthMode::None if !config.auth.trust_local_users => format!(
             "no sign-in: the console's own user has the role {}, and other users need a link with a key",
             config.auth.loopback_role
         ),
         AuthMode::None => format!(
-            "no sign-in: every user of this machine has the role {}",
+            "no sign-in: every user of this machine has the role {}, and users of a proxy need a link with a key",
             config.auth.loopback_role
         ),
         AuthMode::Static | AuthMode::Invitation => format!(
