@@ -127,6 +127,26 @@ async fn service_opens_nothing_and_fails_the_second_time() {
 }
 
 #[tokio::test]
+async fn terminal_of_a_container_gets_no_link() {
+    for (mode, advice) in [("none", "zooscope link"), ("key", "zooscope invite")] {
+        let laptop = Laptop::create();
+        write_private_file(
+            &laptop.work(),
+            "mode.toml",
+            &format!("auth.mode = '{mode}'"),
+        );
+
+        let console =
+            laptop.start_in_container(&format!("{SERVE} --no-browser --config mode.toml"));
+        console.wait_until_serving().await;
+        console.wait_for(&format!("run: {advice}")).await;
+
+        let output = console.interrupt().await;
+        assert!(!output.contains("?key="), "{output}");
+    }
+}
+
+#[tokio::test]
 async fn key_reaches_the_browser_in_a_private_file() {
     // Under WSL, as on macOS and Windows, even the user who started the console needs the one-time
     // key.

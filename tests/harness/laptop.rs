@@ -86,6 +86,16 @@ impl Laptop {
         self.spawn(command)
     }
 
+    /// Like [`Self::start`], but as the first process of a container with a terminal.
+    pub fn start_in_container(&self, arguments: &str) -> Terminal {
+        let container = "unshare --map-root-user --pid --kill-child --mount-proc";
+
+        let mut command = self.command("python3");
+        command.args(["-c", TERMINAL]).args(container.split(' '));
+        command.arg(binary()).args(arguments.split_whitespace());
+        self.spawn(command)
+    }
+
     /// Like [`Self::start`], but the output goes to a file, as it does for a service.
     pub fn start_without_terminal(&self, arguments: &str) -> Terminal {
         let mut command = self.command(binary());

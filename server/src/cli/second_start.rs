@@ -1,9 +1,9 @@
 //! Handles a start in a terminal when another console has locked the data folder. It opens the
 //! running console in the browser, or says how that console differs from the requested one.
 
-use std::io::IsTerminal as _;
 use std::path::Path;
 
+use zooscope_host::desktop::prints_to_private_terminal;
 use zooscope_host::storage;
 use zooscope_protocol::AuthMode;
 
@@ -29,7 +29,7 @@ pub(crate) fn open_running(
         error,
         crate::Error::DataDir(data_dir::Error::Storage(storage::Error::InUse(_)))
     );
-    if !is_locked || !std::io::stdout().is_terminal() {
+    if !is_locked || !prints_to_private_terminal() {
         return Err(error.into());
     }
 

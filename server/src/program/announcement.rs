@@ -1,8 +1,8 @@
 //! Tells the user that the console listens: its address, its clusters, and how to sign in.
 
-use std::io::IsTerminal as _;
 use std::net::SocketAddr;
 
+use zooscope_host::desktop::prints_to_private_terminal;
 use zooscope_host::secret::Secret;
 use zooscope_protocol::AuthMode;
 
@@ -42,7 +42,7 @@ pub(super) fn announce(app: &App, address: SocketAddr, browser: BrowserFlag) {
 /// Returns the link with the access key for a terminal, and otherwise the command that prints this
 /// link. The key stays valid, so it must not end up in a log.
 fn describe_access_key(app: &App, url: &str, key: &Secret) -> String {
-    if std::io::stdout().is_terminal() {
+    if prints_to_private_terminal() {
         return format!("\n  Open {}\n\n", access_key::link(url, key));
     }
 
@@ -70,7 +70,7 @@ fn announce_one_time_keys(app: &App, address: SocketAddr) {
     }
 
     let print_links = app.config.auth.print_links;
-    if !print_links.unwrap_or_else(|| std::io::stdout().is_terminal()) {
+    if !print_links.unwrap_or_else(prints_to_private_terminal) {
         let flag = data_dir_flag(app);
         print_notice(&format!(
             "to print a sign-in link, run: zooscope invite {flag}\n"

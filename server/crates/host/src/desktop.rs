@@ -3,7 +3,7 @@
 
 use std::env;
 use std::ffi::OsStr;
-use std::io;
+use std::io::{self, IsTerminal as _};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -33,6 +33,30 @@ pub fn data_folder() -> Option<PathBuf> {
         variable("XDG_DATA_HOME").or_else(|| in_home(".local/share"))
     };
     standard.map(|folder| folder.join("zooscope"))
+}
+
+/// Returns whether the standard output is a terminal that may be shown a secret. The terminal of
+/// `docker run --tty` is not one, because it is also the container's log.
+pub fn prints_to_private_terminal() -> bool {
+    io::stdout().is_terminal() && !prints_to_container_log()
+}
+
+/// A container's log is the output of its first process. If that process belongs to another user,
+/// its terminal can still be found at `/dev/console`, where the runtime mounts it (OCI Runtime
+/// Specification, "Default Devices").
+#[cfg(target_os = "linux")]
+fn prints_to_container_log() -> bool {
+    let identify = |stat: rustix::fs::Stat| (stat.st_dev, stat.st_ino);
+    let own = rustix::fs::fstat(io::stdout()).map(identify);
+
+    ["/proc/1/fd/1", "/dev/console"]
+        .into_iter()
+        .any(|log| own.is_ok() && rustix::fs::stat(log).map(identify) == own)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn prints_to_container_log() -> bool {
+    false
 }
 
 /// Resolves a path that no shell has expanded, such as one in a configuration file. `~` at its
