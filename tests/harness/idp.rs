@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
 use axum::extract::{Form, State};
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use base64::Engine as _;
@@ -33,6 +33,7 @@ pub struct IdentityProvider {
 struct Inner {
     grants: Mutex<HashMap<String, Grant>>,
     key_requests: Mutex<u32>,
+    user_info: Mutex<Option<Value>>,
 }
 
 struct Keys {
@@ -108,6 +109,7 @@ impl IdentityProvider {
             .route("/.well-known/openid-configuration", get(discovery_document))
             .route("/keys", get(signing_keys))
             .route("/token", post(token))
+            .route("/userinfo", get(user_info))
             .with_state(idp.clone());
         tokio::spawn(async move { axum::serve(listener, router).await });
 
@@ -160,6 +162,11 @@ impl IdentityProvider {
             "iss": self.issuer, "aud": CLIENT_ID, "sub": subject, "iat": now, "exp": now + 120, "jti": id,
             "events": {"http://schemas.openid.net/event/backchannel-logout": {}},
         })
+    }
+
+    /// Sets the answer of the UserInfo endpoint, which fails until then.
+    pub fn set_user_info(&self, claims: Value) {
+        *self.inner.user_info.lock() = Some(claims);
     }
 
     pub fn key_request_count(&self) -> u32 {
@@ -248,10 +255,26 @@ async fn discovery_document(State(idp): State<IdentityProvider>) -> Json<Value> 
     let url = |path: &str| format!("{}{path}", idp.issuer);
     Json(json!({
         "issuer": idp.issuer, "authorization_endpoint": url("/authorize"), "token_endpoint": url("/token"),
+        "userinfo_endpoint": url("/userinfo"),
         "jwks_uri": url("/keys"), "response_types_supported": ["code"], "subject_types_supported": ["public"],
         // The console must not accept `HS256` or `none`, although the provider offers them.
         "id_token_signing_alg_values_supported": ["RS256", "EdDSA", "HS256", "none"],
     }))
+}
+
+async fn user_info(
+    State(idp): State<IdentityProvider>,
+    headers: HeaderMap,
+) -> Result<Json<Value>, StatusCode> {
+    if headers
+        .get("authorization")
+        .is_none_or(|it| it != "Bearer access")
+    {
+        return Err(StatusCode::UNAUTHORIZED);
+    }
+
+    let claims = idp.inner.user_info.lock().clone();
+    claims.map(Json).ok_or(StatusCode::SERVICE_UNAVAILABLE)
 }
 
 async fn signing_keys(State(idp): State<IdentityProvider>) -> Json<Value> {

@@ -6,7 +6,7 @@ use harness::console::NO_ZOOKEEPER;
 use harness::idp::{
     AuthorizationRequest, CLIENT_ID, CLIENT_SECRET, IdentityProvider, TokenSignature,
 };
-use harness::{Console, Reply, TIMEOUT, eventually};
+use harness::{Console, Reply};
 use serde_json::{Value, json};
 use zooscope_protocol::access::auth::SignInError;
 use zooscope_protocol::api::{LoginMethod, UserBody};
@@ -31,8 +31,7 @@ impl OidcFixture {
     async fn start() -> Self {
         let idp = IdentityProvider::start().await;
         let folder = tempfile::tempdir().unwrap();
-        let roles =
-            "roles = { admin = ['zk'], viewer = ['staff', 'user:sub-7'] }\napprovers = ['zk']\n";
+        let roles = "roles = { admin = ['zk', 'sre@2231'], viewer = ['staff', 'user:sub-7'] }\napprovers = ['zk']\n";
         let toml = idp.console_config(folder.path()) + roles;
         let console = Console::start_with_config(NO_ZOOKEEPER, &toml).await;
 
@@ -239,7 +238,7 @@ async fn tokens_of_common_providers_sign_in() {
         ),
         (
             "Zitadel",
-            json!({"aud": [CLIENT_ID, "383168317235462148"], "azp": CLIENT_ID, "groups": {"zk": {"2231": "ops.example"}}}),
+            json!({"aud": [CLIENT_ID, "383168317235462148"], "azp": CLIENT_ID, "groups": {"sre": {"2231": "ops.example"}}}),
         ),
         (
             "AD FS, with one group",
@@ -286,6 +285,7 @@ async fn groups_that_entra_id_leaves_out_are_named() {
     changes["sub"] = json!("sub-7");
     assert!(session_cookie(&fixture.sign_in_with(&changes).await).is_some());
 
+    fixture.idp.set_user_info(json!({"sub": "sub-1"}));
     let other_claim = json!({"groups": null, "_claim_names": {"address": "src1"}});
     let error = assert_refused(&fixture.sign_in_with(&other_claim).await, "no groups");
     assert_eq!(error, SignInError::NoRole);
@@ -339,6 +339,7 @@ async fn logout_tokens_of_each_shape_end_the_session() {
 #[tokio::test]
 async fn invalid_tokens_are_refused() {
     let fixture = OidcFixture::start().await;
+    fixture.idp.set_user_info(json!({"sub": "sub-1"}));
     let now = harness::clock::now().0 / 1_000;
 
     for signature in INVALID_SIGNATURES {
@@ -585,13 +586,7 @@ async fn only_provider_signs_users_out() {
     let valid = || fixture.idp.logout_claims("sub-1", "order-1");
     let invalid = invalid_logout_tokens(valid);
 
-    for (number, (what, claims, signature)) in invalid.iter().enumerate() {
-        // The console limits the invalid logout tokens per second, so pause to stay below that
-        // limit.
-        if number % 10 == 9 {
-            tokio::time::sleep(Duration::from_millis(1_100)).await;
-        }
-
+    for (what, claims, signature) in &invalid {
         let reply = post_logout(&fixture, &fixture.idp.sign_logout(claims, *signature)).await;
         assert_eq!(reply.status, 400, "{what} {signature:?}: {}", reply.text);
         assert!(
@@ -606,7 +601,6 @@ async fn only_provider_signs_users_out() {
 
     let without_token = fixture.console.root_request("POST", "/oidc/backchannel");
     assert_eq!(fixture.console.send(without_token).await.status, 400);
-    tokio::time::sleep(Duration::from_millis(1_100)).await;
 
     let user = fixture.console.with_cookie(&first);
     let mut stream = user.stream(Codec::Json).await;
@@ -636,24 +630,102 @@ async fn only_provider_signs_users_out() {
         !fixture.console.log().contains(&token),
         "the token is not logged"
     );
-
-    assert_logout_flood_is_throttled(&fixture).await;
 }
 
 #[tokio::test]
-async fn burst_of_valid_logout_tokens_is_accepted() {
+async fn junk_logout_tokens_do_not_block_real_ones() {
+    let fixture = OidcFixture::start().await;
+    let cookie = session_cookie(&fixture.sign_in_with(&json!({})).await).unwrap();
+    let token = |id: &str, signature| {
+        let claims = fixture.idp.logout_claims("sub-1", id);
+        fixture.idp.sign_logout(&claims, signature)
+    };
+
+    let junk = token("junk", TokenSignature::WrongKey);
+    let mut tokens = vec![(junk, 400); 60];
+    tokens.extend((0..30).map(|number| (token(&number.to_string(), TokenSignature::Rsa), 200)));
+
+    for batch in tokens.chunks(30) {
+        let replies = batch.iter().map(|(token, _)| post_logout(&fixture, token));
+        for (reply, (_, status)) in futures::future::join_all(replies).await.iter().zip(batch) {
+            assert_eq!(reply.status, *status, "{}", reply.text);
+        }
+    }
+    assert_eq!(fixture.session(&cookie).await.status, 401);
+    assert_eq!(fixture.idp.key_request_count(), 1);
+}
+
+#[tokio::test]
+async fn logout_of_one_provider_session_spares_the_others() {
+    let fixture = OidcFixture::start().await;
+    let mut sign_ins = Vec::new();
+    for (changes, status) in [
+        (json!({"sid": "phone"}), 401),
+        (json!({"sid": "desk"}), 200),
+        (json!({"sid": "phone", "sub": "sub-2"}), 200),
+        (json!({}), 401),
+    ] {
+        let cookie = session_cookie(&fixture.sign_in_with(&changes).await).unwrap();
+        sign_ins.push((changes, cookie, status));
+    }
+
+    let mut claims = fixture.idp.logout_claims("sub-1", "order-1");
+    claims["sid"] = json!("phone");
+    let token = fixture.idp.sign_logout(&claims, TokenSignature::Rsa);
+    assert_eq!(post_logout(&fixture, &token).await.status, 200);
+
+    for (changes, cookie, status) in sign_ins {
+        assert_eq!(fixture.session(&cookie).await.status, status, "{changes}");
+    }
+}
+
+#[tokio::test]
+async fn groups_come_from_user_info_if_the_token_has_none() {
+    let fixture = OidcFixture::start().await;
+    let bare = json!({"groups": null, "preferred_username": null});
+    let refusal = async || assert_refused(&fixture.sign_in_with(&bare).await, "no groups");
+
+    // A failing endpoint stops only the users who need a group.
+    assert_eq!(refusal().await, SignInError::Unreachable);
+    let named = json!({"groups": null, "sub": "sub-7"});
+    assert!(session_cookie(&fixture.sign_in_with(&named).await).is_some());
+
+    fixture
+        .idp
+        .set_user_info(json!({"sub": "sub-2", "groups": ["zk"]}));
+    assert_eq!(refusal().await, SignInError::Unreachable);
+
+    fixture.idp.set_user_info(json!({"sub": "sub-1"}));
+    assert_eq!(refusal().await, SignInError::NoRole);
+    let why = "neither the ID token nor UserInfo has the claim `groups`";
+    fixture.console.wait_for_log(why, 1).await;
+
+    let claims = json!({"sub": "sub-1", "groups": ["zk"], "preferred_username": "ann"});
+    fixture.idp.set_user_info(claims);
+    let cookie = session_cookie(&fixture.sign_in_with(&bare).await).unwrap();
+    let user: UserBody = fixture.session(&cookie).await.json();
+    assert_eq!((user.role, user.name.as_str()), (Role::Admin, "ann"));
+
+    let without_groups = fixture.sign_in_with(&json!({"groups": []})).await;
+    assert_refused(&without_groups, "the ID token decides if it has the claim");
+}
+
+#[tokio::test]
+async fn role_of_zitadel_counts_only_from_the_named_organisation() {
     let fixture = OidcFixture::start().await;
 
-    let mut tokens = Vec::new();
-    for number in 0..50 {
-        let id = format!("burst-{number}");
-        let claims = fixture.idp.logout_claims("sub-1", &id);
-        tokens.push(fixture.idp.sign_logout(&claims, TokenSignature::Rsa));
+    for roles in [
+        json!({"sre": {"9944": "partner.example"}}),
+        json!({"sre@2231": {"9944": "partner.example"}}),
+        json!({"zk": {"2231": "ops.example"}}),
+    ] {
+        let reply = fixture.sign_in_with(&json!({"groups": roles})).await;
+        assert_eq!(
+            assert_refused(&reply, &roles.to_string()),
+            SignInError::NoRole
+        );
     }
-
-    for token in tokens {
-        assert_eq!(post_logout(&fixture, &token).await.status, 200);
-    }
+    fixture.console.wait_for_log("zk@2231", 1).await;
 }
 
 async fn post_logout(fixture: &OidcFixture, token: &str) -> Reply {
@@ -661,24 +733,6 @@ async fn post_logout(fixture: &OidcFixture, token: &str) -> Reply {
     let request = fixture.console.root_request("POST", "/oidc/backchannel");
     let request = request.header("content-type", "application/x-www-form-urlencoded");
     fixture.console.send(request.body(form)).await
-}
-
-async fn assert_logout_flood_is_throttled(fixture: &OidcFixture) {
-    // The limit is per second, so a larger part of a flood gets through if the machine stalls.
-    eventually("half of a flood is refused", TIMEOUT, async || {
-        let flood = (0..100).map(|number| {
-            let claims = fixture
-                .idp
-                .logout_claims("nobody", &format!("flood-{number}"));
-            let token = fixture.idp.sign_logout(&claims, TokenSignature::WrongKey);
-            async move { post_logout(fixture, &token).await.status }
-        });
-
-        let statuses = futures::future::join_all(flood).await;
-        let refused = statuses.iter().filter(|status| **status == 503).count();
-        (refused >= 50).then_some(()).ok_or(statuses)
-    })
-    .await;
 }
 
 /// Returns invalid logout tokens, each as the name of its defect, its claims and its signature.

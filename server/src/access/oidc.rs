@@ -1,8 +1,9 @@
 //! Login with an OpenID provider: the authorization code flow with PKCE.
 
+mod groups;
 mod logout;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,10 +15,11 @@ use openidconnect::core::{
     CoreTokenIntrospectionResponse, CoreTokenType,
 };
 use openidconnect::{
-    AdditionalClaims, AuthenticationFlow, AuthorizationCode, Client, ClientId, ClientSecret,
-    CsrfToken, EmptyExtraTokenFields, HttpRequest, HttpResponse, IdToken, IdTokenClaims,
-    IdTokenFields, IssuerUrl, Nonce, PkceCodeChallenge, PkceCodeVerifier, RedirectUrl, Scope,
-    StandardErrorResponse, StandardTokenResponse, TokenResponse as _,
+    AccessToken, AdditionalClaims, AuthenticationFlow, AuthorizationCode, Client, ClientId,
+    ClientSecret, CsrfToken, EmptyExtraTokenFields, HttpRequest, HttpResponse, IdToken,
+    IdTokenClaims, IdTokenFields, IssuerUrl, Nonce, OAuth2TokenResponse as _, PkceCodeChallenge,
+    PkceCodeVerifier, RedirectUrl, Scope, StandardErrorResponse, StandardTokenResponse,
+    TokenResponse as _, UserInfoClaims,
 };
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
@@ -26,6 +28,7 @@ use zooscope_host::error_chain;
 use zooscope_host::secret::{random_id, sha256};
 use zooscope_protocol::access::auth::AuthMode;
 
+use self::groups::Groups;
 pub use self::logout::Logout;
 use super::Principal;
 use super::settings::{Oidc, Roles};
@@ -55,6 +58,7 @@ impl AdditionalClaims for Claims {}
 type Token =
     IdToken<Claims, CoreGenderClaim, CoreJweContentEncryptionAlgorithm, CoreJwsSigningAlgorithm>;
 type TokenClaims = IdTokenClaims<Claims, CoreGenderClaim>;
+type UserInfo = UserInfoClaims<Claims, CoreGenderClaim>;
 type Tokens = StandardTokenResponse<
     IdTokenFields<
         Claims,
@@ -99,8 +103,12 @@ pub struct Provider {
     roles: RwLock<Roles>,
     http: reqwest::Client,
     metadata: tokio::sync::Mutex<Option<Arc<Metadata>>>,
+    /// When the console last tried to fetch the metadata, with or without success.
+    fetch_started_at: Mutex<Option<Instant>>,
     pending_logins: Mutex<HashMap<[u8; 32], PendingLogin>>,
     logout_tokens: Mutex<logout::LogoutTokens>,
+    /// This mutex is held while the signature of a logout token is verified.
+    logout_turn: tokio::sync::Mutex<()>,
 }
 
 /// A login that was redirected to the provider and waits for the callback. It is looked up by the
@@ -146,12 +154,9 @@ pub enum Error {
     Refused(String),
     #[error("invalid token: {0}")]
     Token(String),
-    #[error("`{0}` has no role")]
-    NoRole(String),
-    #[error(
-        "the ID token of `{0}` has `_claim_names` instead of the groups, because the user is in too many; make the provider send \
-         only the groups that are assigned to this application"
-    )]
+    #[error("`{subject}` has no role: {groups}")]
+    NoRole { subject: String, groups: Groups },
+    #[error("`{0}` has no role: {why}", why = Groups::LeftOut)]
     GroupsLeftOut(String),
     #[error("a step-up needs the claim `auth_time`; make the provider add it to the ID token")]
     NoAuthTime,
@@ -173,7 +178,9 @@ impl Provider {
             config,
             metadata: tokio::sync::Mutex::default(),
             pending_logins: Mutex::default(),
+            fetch_started_at: Mutex::default(),
             logout_tokens: Mutex::default(),
+            logout_turn: tokio::sync::Mutex::default(),
         })
     }
 
@@ -295,7 +302,24 @@ impl Provider {
         let claims = self
             .verify(|metadata| verify_id_token(token, &login.nonce, &metadata.client))
             .await?;
-        let principal = self.principal(claims, address, login.step_up_subject.is_some())?;
+
+        // In the code flow, a provider may keep the claims of a scope for its UserInfo endpoint
+        // (OpenID Connect Core 1.0, section 5.4).
+        let mut groups = Groups::read(&claims.additional_claims().all, &self.config.groups_claim);
+        let mut user_info = None;
+        if matches!(groups, Groups::Missing { .. }) {
+            match fetch_user_info(&metadata.client, tokens.access_token(), claims, &self.http).await
+            {
+                Ok(fetched) => user_info = fetched,
+                Err(error) => groups = Groups::Unavailable(error),
+            }
+        }
+        if let Some(info) = &user_info {
+            groups = Groups::read(&info.additional_claims().all, &self.config.groups_claim);
+        }
+
+        let is_step_up = login.step_up_subject.is_some();
+        let principal = self.principal(claims, user_info.as_ref(), groups, address, is_step_up)?;
         if login
             .step_up_subject
             .is_some_and(|subject| subject != principal.subject)
@@ -315,7 +339,17 @@ impl Provider {
             Err(error) => error,
         };
 
-        let newest = self.metadata(Self::METADATA_MIN_AGE).await?;
+        // A failed fetch counts too. Otherwise each invalid token would wait for a provider that
+        // does not answer, and valid tokens would wait behind it.
+        let fetch_started_at = *self.fetch_started_at.lock();
+        let is_recent = fetch_started_at.is_some_and(|at| at.elapsed() < Self::METADATA_MIN_AGE);
+        let max_age = if is_recent {
+            Duration::MAX
+        } else {
+            Self::METADATA_MIN_AGE
+        };
+
+        let newest = self.metadata(max_age).await?;
         if Arc::ptr_eq(&newest, &known) {
             Err(error)
         } else {
@@ -326,6 +360,8 @@ impl Provider {
     fn principal(
         &self,
         claims: &TokenClaims,
+        user_info: Option<&UserInfo>,
+        groups: Groups,
         address: IpAddr,
         is_step_up: bool,
     ) -> Result<Principal, Error> {
@@ -349,29 +385,27 @@ impl Provider {
         // The provider may have authenticated the user long ago.
         let age = age.map(|age| Duration::from_secs(u64::try_from(age).unwrap_or(0)));
         let authenticated_at = age.and_then(|age| Instant::now().checked_sub(age));
-        let groups = read_groups(additional, &self.config.groups_claim);
 
         let subject = self.subject(claims.subject())?;
         let role_checked_at = Instant::now();
         let roles = self.roles.read();
-        let role = roles.highest_role(
-            claims.subject(),
-            groups.as_ref().unwrap_or(&BTreeSet::new()),
-        );
-        let (role, approver) = match (role, groups) {
-            (Some(role), Some(_)) => role,
-            (Some(role), None) => {
-                let error = Error::GroupsLeftOut(subject.clone());
-                tracing::warn!(%error, "the user gets no role from a group");
-                role
-            }
-            (None, Some(_)) => return Err(Error::NoRole(subject)),
-            (None, None) => return Err(Error::GroupsLeftOut(subject)),
+        let Some((role, approver)) = roles.highest_role(claims.subject(), groups.names()) else {
+            return Err(match groups {
+                Groups::LeftOut => Error::GroupsLeftOut(subject),
+                Groups::Unavailable(_) => Error::Provider(groups.to_string()),
+                groups => Error::NoRole { subject, groups },
+            });
         };
+        if matches!(groups, Groups::LeftOut | Groups::Unavailable(_)) {
+            tracing::warn!(subject, "the user gets no role from a group: {groups}");
+        }
 
         let is_printable =
             |name: &&str| !name.is_empty() && name.len() <= 200 && !name.contains(char::is_control);
-        let name = claims.preferred_username().map(|name| name.as_str());
+        let name = claims
+            .preferred_username()
+            .or_else(|| user_info?.preferred_username());
+        let name = name.map(|name| name.as_str());
         let name = name.filter(is_printable).unwrap_or(claims.subject());
         let principal = Principal::new(AuthMode::Oidc, subject, name, role, address);
 
@@ -404,6 +438,7 @@ impl Provider {
             return Ok(cached.clone());
         }
 
+        *self.fetch_started_at.lock() = Some(Instant::now());
         let Oidc {
             issuer,
             client_id,
@@ -453,29 +488,22 @@ fn verify_id_token<'a>(
     Ok(claims)
 }
 
-/// Returns the groups in the claim `name`, or `None` if the token only says where to fetch them.
-/// Entra ID does that for a user with more than 200 groups.
-fn read_groups(claims: &Map<String, Value>, name: &str) -> Option<BTreeSet<String>> {
-    let is_left_out = claims
-        .get("_claim_names")
-        .is_some_and(|names| names.get(name).is_some());
+/// Fetches the claims about the user of an ID token. Returns `None` if the provider has no UserInfo
+/// endpoint, and fails if the answer is about another user.
+async fn fetch_user_info(
+    client: &ConfiguredClient,
+    token: &AccessToken,
+    claims: &TokenClaims,
+    http: &reqwest::Client,
+) -> Result<Option<UserInfo>, String> {
+    let Ok(request) = client.user_info(token.clone(), Some(claims.subject().clone())) else {
+        return Ok(None);
+    };
 
-    Some(match claims.get(name) {
-        Some(Value::Array(groups)) => groups
-            .iter()
-            .filter_map(Value::as_str)
-            .map(str::to_owned)
-            .collect(),
-        Some(Value::String(group)) => BTreeSet::from([group.clone()]),
-        // Zitadel maps each role of the user to the organisations in which it is granted.
-        Some(Value::Object(roles)) => roles
-            .iter()
-            .filter(|(_, grants)| grants.as_object().is_some_and(|grants| !grants.is_empty()))
-            .map(|(role, _)| role.clone())
-            .collect(),
-        None if is_left_out => return None,
-        _ => BTreeSet::new(),
-    })
+    let http = http.clone();
+    let http = move |request| send_request(http.clone(), request);
+    let answer = request.request_async(&http).await;
+    answer.map(Some).map_err(|error| error_chain(&error))
 }
 
 fn provider_error(error: impl std::error::Error + 'static) -> Error {

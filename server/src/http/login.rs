@@ -389,7 +389,7 @@ async fn reject_login(app: &App, address: IpAddr, error: &Error) -> Response {
         Error::Busy => SignInError::Busy,
         Error::Mismatch(_) => SignInError::UnknownAttempt,
         Error::Refused(_) | Error::Token(_) => SignInError::Refused,
-        Error::NoRole(_) => SignInError::NoRole,
+        Error::NoRole { .. } => SignInError::NoRole,
         Error::GroupsLeftOut(_) => SignInError::GroupsLeftOut,
         Error::NoAuthTime => SignInError::NoAuthTime,
     };

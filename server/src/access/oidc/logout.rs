@@ -24,33 +24,31 @@ use crate::clock;
 const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
 const MAX_TOKEN_BYTES: usize = 4 * 1024;
 const MAX_AGE_SECONDS: i64 = 300;
-/// The rate limit for invalid logout tokens. Anyone can send tokens, and verifying their signatures
-/// is expensive.
-const MAX_TOKENS_PER_SECOND: u32 = 20;
 const MAX_REMEMBERED_TOKENS: usize = 10_000;
 
 #[derive(Debug, Default)]
 pub(super) struct LogoutTokens {
     /// When each token was used, by the hash of its id. A token is valid only once.
     used: HashMap<[u8; 32], Instant>,
-    window_start: Option<Instant>,
-    tokens_in_window: u32,
 }
 
-/// The sessions that a logout token ends.
+/// The sessions that a logout token ends. At least one field is set.
 #[derive(Debug)]
-pub enum Logout {
-    /// All sessions of the user with this [`Principal::subject`].
-    User(String),
-    /// The sessions with this [`Principal::provider_session`].
-    ProviderSession([u8; 32]),
+pub struct Logout {
+    /// The [`Principal::subject`] of the user.
+    subject: Option<String>,
+    /// The [`Principal::provider_session`] that has ended.
+    provider_session: Option<[u8; 32]>,
 }
 
 impl Logout {
     pub fn ends(&self, principal: &Principal) -> bool {
-        match self {
-            Self::User(subject) => principal.subject == *subject,
-            Self::ProviderSession(hash) => principal.provider_session == Some(*hash),
+        let is_user = self.subject.as_ref().map(|it| *it == principal.subject);
+
+        match (self.provider_session, principal.provider_session) {
+            (Some(ended), Some(own)) => ended == own && is_user != Some(false),
+            // A sign-in whose ID token had no `sid` may come from any session of its user.
+            _ => is_user == Some(true),
         }
     }
 }
@@ -86,16 +84,24 @@ impl Provider {
             return Err(invalid("too long"));
         }
 
-        self.check_rate()?;
+        // Anyone can send tokens, and only the signature tells a real one from junk. A rate limit
+        // would refuse both, so tokens wait for their turn instead, which leaves a flood at most
+        // one processor. The limit of connections bounds the wait.
+        let turn = self.logout_turn.lock().await;
         let claims = self
             .verify(|metadata| verify_signature(token, &metadata.keys))
             .await?;
-        self.check_claims(&claims)?;
+        drop(turn);
 
-        let logout = match (&claims.sub, &claims.sid) {
-            (Some(subject), _) => Logout::User(self.subject(subject)?),
-            (None, Some(id)) => Logout::ProviderSession(sha256(id.as_bytes())),
-            (None, None) => return Err(invalid("it has neither `sub` nor `sid`")),
+        self.check_claims(&claims)?;
+        if claims.sub.is_none() && claims.sid.is_none() {
+            return Err(invalid("it has neither `sub` nor `sid`"));
+        }
+
+        let subject = claims.sub.as_ref().map(|subject| self.subject(subject));
+        let logout = Logout {
+            subject: subject.transpose()?,
+            provider_session: claims.sid.as_ref().map(|id| sha256(id.as_bytes())),
         };
         self.mark_used(&claims.jti)?;
         Ok(logout)
@@ -133,24 +139,6 @@ impl Provider {
         Ok(())
     }
 
-    fn check_rate(&self) -> Result<(), Error> {
-        let mut tokens = self.logout_tokens.lock();
-        if tokens
-            .window_start
-            .is_none_or(|start| start.elapsed() >= Duration::from_secs(1))
-        {
-            tokens.window_start = Some(Instant::now());
-            tokens.tokens_in_window = 0;
-        }
-
-        tokens.tokens_in_window += 1;
-        if tokens.tokens_in_window > MAX_TOKENS_PER_SECOND {
-            Err(Error::Busy)
-        } else {
-            Ok(())
-        }
-    }
-
     fn mark_used(&self, id: &str) -> Result<(), Error> {
         let mut tokens = self.logout_tokens.lock();
         // An id is remembered for longer than its token can pass the check of its age, even if the
@@ -169,10 +157,6 @@ impl Provider {
         if earlier_use.is_some() {
             return Err(invalid("used before"));
         }
-
-        // A valid token does not count against the rate limit. A provider may sign out all its
-        // users at once, and need not repeat a refused token.
-        tokens.tokens_in_window = tokens.tokens_in_window.saturating_sub(1);
         Ok(())
     }
 }
