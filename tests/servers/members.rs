@@ -13,8 +13,8 @@ use harness::zookeeper::{
 };
 use harness::{Console, Peer, eventually};
 use serde_json::json;
-use tokio::io::AsyncReadExt as _;
-use tokio::net::TcpListener;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use zookeeper_client::{Acls, Client, EnsembleUpdate};
 use zooscope_protocol::action::WarningCode;
@@ -268,6 +268,48 @@ async fn unreached_server_is_named_and_not_judged() {
     let mut received: BTreeSet<Vec<u8>> = std::iter::from_fn(|| requests.try_recv().ok()).collect();
     received.remove(b"srvr".as_slice());
     assert_eq!(received, [b"cons".to_vec(), b"dump".to_vec()].into());
+}
+
+#[tokio::test]
+async fn server_of_another_ensemble_at_a_guessed_port_is_ignored() {
+    const FOREIGN_LEADER: &str = "Zookeeper version: 3.9.6-0, built on 2026-01-01 00:00 UTC\nLatency min/avg/max: 0/0.0/0\nReceived: 9\n\
+         Sent: 9\nConnections: 1\nOutstanding: 0\nZxid: 0x100004000\nMode: leader\nNode count: 900\n";
+
+    let ensemble = Ensemble::start(Ensemble::options()).await;
+    let proxy = Proxy::start(&ensemble.servers[0].connect()).await;
+    let [member, stranger] = [2, 3].map(|host| format!("127.0.0.{host}:{}", proxy.port()));
+
+    // The guessed port leads to the second member on its host, but not to the third.
+    let (listener, target) = (
+        TcpListener::bind(&member).await.unwrap(),
+        ensemble.servers[1].connect(),
+    );
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            let mut server = TcpStream::connect(&target).await.unwrap();
+            tokio::spawn(async move { copy_bidirectional(&mut client, &mut server).await });
+        }
+    });
+    let listener = TcpListener::bind(&stranger).await.unwrap();
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            client.read_exact(&mut [0; 4]).await.ok();
+            client.write_all(FOREIGN_LEADER.as_bytes()).await.ok();
+        }
+    });
+
+    let console = start_console(&proxy.connect(), "").await;
+    let report = wait_for(&console, "the second member counts", |report| {
+        report.servers.len() == 3 && report.servers[1].role.is_serving()
+    })
+    .await;
+    assert_eq!(report.count.serving, 2, "{report:?}");
+    assert_eq!(report.servers[2].version, None, "{report:?}");
+
+    let expected = [(proxy.connect(), true), (member, true), (stranger, false)];
+    let sources = wait_for_sources(&console, &expected).await;
+    let problem = sources[2].problem_text().unwrap();
+    assert!(problem.contains("no client address"), "{problem}");
 }
 
 #[tokio::test]

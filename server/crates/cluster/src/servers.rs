@@ -25,6 +25,7 @@ mod four_letter;
 mod identity;
 mod members;
 mod merge;
+mod probation;
 mod responses;
 mod sampler;
 mod server;

@@ -83,6 +83,8 @@ pub(super) struct ServerBudget {
     /// show that a member is lost.
     pub(super) sees_all_members: bool,
     pub(super) is_leader: bool,
+    /// Whether the sampler has found that the address leads to a server outside the ensemble.
+    pub(super) is_stranger: bool,
     /// The number of answers to `mntr` since its last rest.
     run: u32,
     rest: Option<Rest>,

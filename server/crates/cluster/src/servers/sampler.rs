@@ -6,7 +6,8 @@
 //!
 //! Each address has an [`Origin`], which says where it comes from. An address from the connect
 //! string is `Configured` if it matches a member, and `Unmatched` otherwise. An address from
-//! `/zookeeper/config` is `Learned`, or `GuessedPort` if only its host comes from there.
+//! `/zookeeper/config` is `Learned`, or `GuessedPort` if only its host comes from there. An
+//! address that may lead to another ensemble counts only after its [`Probation`].
 //!
 //! When it is unclear whether the answering addresses lead to different servers, the sampler runs a
 //! *comparison* ([`identity::compare`]). It queries them in turn several times, and tells from
@@ -29,7 +30,8 @@ use super::budget::QueryBudget;
 use super::details::{Details, DetailsPoller, DetailsRequest, Polled};
 use super::ensemble::PolledEnsemble;
 use super::identity::{self, Destination};
-use super::members::Origin;
+use super::members::{Origin, Target};
+use super::probation::{Probation, Progress};
 use super::server::{OwnSession, PolledServer};
 use super::statistics::Statistics;
 use super::survey::{Sightings, Survey};
@@ -38,6 +40,8 @@ use crate::options::Options;
 use crate::zookeeper::SessionHandle;
 
 const COMPARISON_RETRY_PAUSE: Duration = Duration::from_secs(3);
+/// The pause before a server on probation gives its second answer. A healthy member lags less.
+const PROBATION_PAUSE: Duration = Duration::from_millis(200);
 /// After this many consecutive answers that could all come from one server, an address that was
 /// taken for a load balancer is examined again.
 const STEADY_ROUNDS: u32 = 10;
@@ -55,6 +59,8 @@ pub(crate) struct Sampler {
     situation: (Option<SessionId>, Vec<String>),
     /// The members that have answered or served the console's session, at whatever address.
     seen: BTreeSet<u64>,
+    /// The highest zxids of the servers that are not on probation.
+    progress: Progress,
 }
 
 /// Everything that the sampler has learned about one address.
@@ -73,6 +79,10 @@ struct Address {
     /// The survey of the servers behind this address. It exists while the address is a load
     /// balancer, and is the only way to reach some members.
     survey: Option<Survey>,
+    /// The evidence about a doubtful address, until its server counts as a member.
+    probation: Option<Probation>,
+    /// The last answer during the probation. It becomes the `contact` if the server is admitted.
+    withheld: Option<Statistics>,
 }
 
 /// The result of the last query to an address.
@@ -209,6 +219,7 @@ impl Sampler {
             comparison_failed_at: None,
             situation: (None, Vec::new()),
             seen: BTreeSet::new(),
+            progress: Progress::default(),
         }
     }
 
@@ -273,6 +284,13 @@ impl Sampler {
         self.select_surveys();
         let session_id = session.map(SessionHandle::id);
         self.query_statistics(session_id).await;
+
+        let mut probations = self.addresses.iter().flat_map(|address| &address.probation);
+        if probations.any(Probation::needs_second_answer) {
+            tokio::time::sleep(PROBATION_PAUSE).await;
+            self.query_statistics(session_id).await;
+        }
+
         self.notice_changes(session_id);
         self.query_details(request, session.map(OwnSession::of))
             .await;
@@ -394,6 +412,30 @@ impl Sampler {
 
         join_all(leaders).await;
         join_all(others).await;
+        self.admit_members();
+    }
+
+    /// Ends the probation of each address whose server is in step with the ensemble, and tells the
+    /// other pollers which addresses lead elsewhere.
+    fn admit_members(&mut self) {
+        let answers = self.addresses.iter().flat_map(|it| it.contact.answer());
+        let members = answers.filter(|answer| answer.role != ServerRole::Standalone);
+        self.progress
+            .record(members.filter_map(|answer| answer.zxid).max());
+
+        for (address, server) in self.addresses.iter_mut().zip(&self.ensemble.servers) {
+            let answer = address.withheld.take();
+            let zxid = answer.as_ref().and_then(|answer| answer.zxid);
+
+            if let Some(probation) = &mut address.probation
+                && probation.admits(zxid, &self.progress)
+                && let Some(answer) = answer.filter(|it| it.role != ServerRole::Standalone)
+            {
+                address.probation = None;
+                address.contact = Contact::Answering(Box::new(answer));
+            }
+            server.budget.lock().is_stranger = address.is_suspect();
+        }
     }
 
     /// Forgets where unmatched addresses lead whenever a server comes or goes. A DNS name or a
@@ -716,7 +758,13 @@ impl Address {
             identity: Identity::Assumed { same_as: None },
             poller: DetailsPoller::default(),
             survey: None,
+            probation: is_doubtful(&server.target).then(Probation::default),
+            withheld: None,
         }
+    }
+
+    fn is_suspect(&self) -> bool {
+        self.probation.as_ref().is_some_and(Probation::is_suspect)
     }
 
     fn role(&self) -> Option<ServerRole> {
@@ -768,25 +816,20 @@ impl Address {
         members: usize,
         session: Option<SessionId>,
     ) {
-        // A guessed port, or a loopback address seen from another machine, may be that of an
-        // unrelated server.
-        let host = &server.target.server.host;
-        let is_loopback =
-            host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-        let is_doubtful = match self.origin {
-            Origin::GuessedPort(_) => true,
-            Origin::Learned(_) => is_loopback,
-            Origin::Configured(_) | Origin::Unmatched => false,
-        };
-
         let answer = match &mut self.survey {
             Some(survey) => survey.poll(server, members, session).await,
             None => server.statistics().await,
         };
         let answer = match answer {
-            Ok(found) if is_doubtful && found.role == ServerRole::Standalone => {
+            Ok(found) if self.probation.is_some() => {
+                self.withheld = Some(found);
                 Err(Failure::Blind(BlindSpot::NoAddress))
             }
+            Ok(found) if is_doubtful(&server.target) && found.role == ServerRole::Standalone => {
+                Err(Failure::Blind(BlindSpot::NoAddress))
+            }
+            // The outage of another ensemble's server is not that of a member.
+            Err(_) if self.is_suspect() => Err(Failure::Blind(BlindSpot::NoAddress)),
             answer => answer.map_err(Failure::from),
         };
 
@@ -846,5 +889,19 @@ impl Address {
                 .or(own.map(|own| own.id.server_id()))
                 .or(self.reported_id);
         }
+    }
+}
+
+/// Returns whether an address may be that of an unrelated server: a guessed port, or a loopback
+/// address, which may be meant for another machine.
+fn is_doubtful(target: &Target) -> bool {
+    let host = &target.server.host;
+
+    match target.origin {
+        Origin::GuessedPort(_) => true,
+        Origin::Learned(_) => {
+            host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+        }
+        Origin::Configured(_) | Origin::Unmatched => false,
     }
 }

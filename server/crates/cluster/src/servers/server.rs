@@ -283,6 +283,11 @@ impl PolledServer {
         filter: &OwnerFilter,
         own: Option<&OwnSession>,
     ) -> ServerAnswer {
+        if self.budget.lock().is_stranger {
+            let (server, origin) = (self.target.server.to_string(), self.target.origin);
+            return ServerAnswer::missing(server, origin, SourceProblem::NoClientAddress);
+        }
+
         let mut at = Instant::now();
         let mut by = SourceKind::AdminServer;
         let (mut connections, mut dump) = self.query_admin(filter).await;
