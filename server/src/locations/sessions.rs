@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use zooscope_model::{ClientAddress, Revision};
-use zooscope_protocol::tree::location::{AddressSource, Location};
+use zooscope_protocol::tree::location::{AddressSource, Location, Pod};
 use zooscope_protocol::{ClusterStatus, SessionId, Timestamp};
 
 use super::pods::{Owner, PodList, ROUNDING_MS};
@@ -244,6 +244,12 @@ impl Sessions {
         }
 
         *session.sighting(source) = Some(sighting);
+
+        // Beside an address from a znode, the connection only confirms or contradicts the pod.
+        if source == AddressSource::Connection && session.written.is_some() {
+            self.changed.insert(id);
+            return;
+        }
         for schedule in self.pods.iter_mut().chain(&mut self.hosts) {
             schedule.add(address, id);
         }
@@ -371,16 +377,19 @@ impl TrackedSession {
     fn location(&self, expects_pods: bool) -> Option<Location> {
         let main = self.main()?;
 
-        // Any client can write another pod's address into its znode, so the pod is not named if the
-        // connection comes from a different pod.
-        let is_contradicted = self.connection.as_ref().is_some_and(|connection| {
-            let is_of_pod = !matches!(connection.owner, None | Some(Owner::NoPod));
-            is_of_pod && connection.client.address != main.client.address
-        });
+        // Any client can write a pod's address into its znode, and a pod of another Kubernetes
+        // cluster can have the same address. So the pod is not named if the connection comes from
+        // neither that pod nor its node.
+        let connection = self.connection.as_ref().map(|it| it.client.address);
+        let is_contradicted = |pod: &Pod| {
+            connection.is_some_and(|address| {
+                address != main.client.address && !pod.source_addresses.contains(&address)
+            })
+        };
 
         let (pod, host) = match &main.owner {
             None if expects_pods => return None,
-            Some(Owner::Pod(pod, _)) if !is_contradicted => (Some(pod.clone()), None),
+            Some(Owner::Pod(pod, _)) if !is_contradicted(pod) => (Some(pod.clone()), None),
             Some(Owner::Pod(..) | Owner::Unknown | Owner::Several) => (None, None),
             Some(Owner::NoPod) | None => (None, main.host.clone()),
         };
@@ -699,13 +708,21 @@ mod tests {
     }
 
     #[test]
-    fn connection_from_another_pod_withdraws_the_name() {
-        for (pods, name) in [(vec![], Some("a")), (vec![running("b", 10)], None)] {
-            let mut scene = Scene::new(50, false);
-            assert_eq!(scene.answer(Some(&[running("a", 10)])).unwrap(), "a");
+    fn connection_from_elsewhere_withdraws_the_name() {
+        let mut pod = running("a", 10);
+        pod["status"]["hostIP"] = json!("10.1.0.1");
 
-            scene.connect_from(CONNECTION);
-            assert_eq!(scene.answer(Some(&pods)).as_deref(), name);
+        for (connection, name) in [
+            ("10.42.3.17:1", Some("a")),
+            ("10.1.0.1:1", Some("a")),
+            ("127.0.0.6:1", Some("a")),
+            (CONNECTION, None),
+        ] {
+            let mut scene = Scene::new(50, false);
+            assert_eq!(scene.answer(Some(std::slice::from_ref(&pod))).unwrap(), "a");
+
+            scene.connect_from(connection);
+            assert_eq!(scene.answer(None).as_deref(), name, "{connection}");
         }
     }
 
