@@ -4,7 +4,9 @@ use harness::browser::Browser;
 use harness::tree::read_tree;
 use harness::{Fixture, zookeeper};
 use zookeeper_client::{Acl, AuthId, Permission};
-use zooscope_cluster::zookeeper::{ConnectOptions, ConnectString, SessionHandle, TrafficCounter};
+use zooscope_cluster::zookeeper::{
+    ConnectOptions, ConnectString, ReplySizes, SessionHandle, TrafficCounter,
+};
 use zooscope_protocol::ZnodePath;
 
 use crate::FIXTURE;
@@ -156,6 +158,7 @@ async fn null_data_is_shown_as_null() {
         tls: None,
         credentials: None,
         max_reply_bytes: ConnectOptions::DEFAULT_MAX_REPLY_BYTES,
+        reply_sizes: ReplySizes::default(),
         traffic: TrafficCounter::default(),
     };
     let session = SessionHandle::open_writable(&options, zookeeper::SESSION_TIMEOUT)

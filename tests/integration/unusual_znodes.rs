@@ -7,7 +7,8 @@ use harness::zookeeper::{self, SESSION_TIMEOUT};
 use harness::{Fixture, SharedFixture, TIMEOUT};
 use serde_json::{Value, json};
 use zooscope_cluster::zookeeper::{
-    CommitError, ConnectOptions, ConnectString, Error, SessionHandle, TrafficCounter, Write,
+    CommitError, ConnectOptions, ConnectString, Error, ReplySizes, SessionHandle, TrafficCounter,
+    Write,
 };
 use zooscope_protocol::action::CreateMode;
 use zooscope_protocol::stream::replica::FrameOutcome;
@@ -30,6 +31,7 @@ async fn open_session(fixture: &Fixture, chroot: &str) -> SessionHandle {
         tls: None,
         credentials: None,
         max_reply_bytes: ConnectOptions::DEFAULT_MAX_REPLY_BYTES,
+        reply_sizes: ReplySizes::default(),
         traffic: TrafficCounter::default(),
     };
     SessionHandle::open_writable(&options, SESSION_TIMEOUT)

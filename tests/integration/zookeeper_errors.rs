@@ -14,7 +14,8 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, CreateOptions, Permission};
 use zooscope_cluster::zookeeper::{
-    Authorities, ConnectOptions, ConnectString, Error, SessionHandle, TlsOptions, TrafficCounter,
+    Authorities, ConnectOptions, ConnectString, Error, ReplySizes, SessionHandle, TlsOptions,
+    TrafficCounter,
 };
 use zooscope_protocol::{Action, Outcome, Refusal, RefusalCode};
 
@@ -25,6 +26,7 @@ async fn open_error(connect: &str, tls: Option<TlsOptions>) -> Error {
         tls,
         credentials: None,
         max_reply_bytes: 1024 * 1024,
+        reply_sizes: ReplySizes::default(),
         traffic: TrafficCounter::default(),
     };
     SessionHandle::open(&options, SESSION_TIMEOUT)

@@ -14,7 +14,8 @@ use harness::{Console, TIMEOUT, write_private_file};
 use tokio::net::TcpListener;
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
 use zooscope_cluster::zookeeper::{
-    ConnectOptions, ConnectString, Credentials, KerberosLogin, SessionHandle, TrafficCounter,
+    ConnectOptions, ConnectString, Credentials, KerberosLogin, ReplySizes, SessionHandle,
+    TrafficCounter,
 };
 
 const MIRROR: &str = "mirror/console.example.test";
@@ -102,6 +103,7 @@ async fn log_in(
         tls: None,
         credentials: Some(Credentials::Kerberos(login.unwrap())),
         max_reply_bytes: ConnectOptions::DEFAULT_MAX_REPLY_BYTES,
+        reply_sizes: ReplySizes::default(),
         traffic: TrafficCounter::default(),
     };
 

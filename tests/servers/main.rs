@@ -8,6 +8,7 @@ mod disconnected_consumer;
 mod fallback;
 mod health;
 mod kerberos;
+mod large_replies;
 mod load;
 mod members;
 mod outages;

@@ -7,7 +7,9 @@ use harness::wait::env_count;
 use harness::zookeeper::{self, Options, PERSISTENT, PERSISTENT_SEQUENTIAL, SESSION_TIMEOUT};
 use harness::{Console, TIMEOUT, eventually};
 use zookeeper_client::Client;
-use zooscope_cluster::zookeeper::{ConnectOptions, ConnectString, SessionHandle, TrafficCounter};
+use zooscope_cluster::zookeeper::{
+    ConnectOptions, ConnectString, ReplySizes, SessionHandle, TrafficCounter,
+};
 use zooscope_protocol::action::{Create, CreateMode, SetData};
 use zooscope_protocol::{Action, Bytes, Refusal, RefusalCode, ZnodePath};
 
@@ -82,6 +84,7 @@ async fn actions_skip_a_read_only_member() {
         tls: None,
         credentials: None,
         max_reply_bytes: 1024 * 1024,
+        reply_sizes: ReplySizes::default(),
         traffic: TrafficCounter::default(),
     };
     let error = SessionHandle::open_writable(&options, SESSION_TIMEOUT)

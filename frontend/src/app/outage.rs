@@ -185,12 +185,15 @@ fn zookeeper_outage(info: &ClusterInfo, now: Timestamp) -> Option<Outage> {
         )
     });
     let is_short_delay = is_delay && info.since.millis_until(now) < SHORT_DELAY_MS;
+    let error_code = info.error.as_ref().map(|error| error.code());
+    let is_refused_read = error_code == Some(MirrorErrorCode::SessionFailed);
 
     let (title, usual_cause) = match info.status {
         _ if info.files.is_some() => return None,
         ClusterStatus::Live | ClusterStatus::Scanning => return None,
         ClusterStatus::Connecting if is_first_attempt => return None,
         ClusterStatus::Stale if is_short_delay => return None,
+        ClusterStatus::Failed if is_refused_read => ("Cannot read the tree", ""),
         ClusterStatus::Connecting | ClusterStatus::Failed => {
             ("Cannot connect to ZooKeeper", text::NO_ANSWER_CAUSE)
         }

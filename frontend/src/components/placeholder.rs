@@ -231,7 +231,7 @@ pub(crate) fn loading_state_of(
         }
 
         match cluster.status.get() {
-            ConnectionStatus::Failed(error) => error_state("Cannot connect to this cluster", error),
+            ConnectionStatus::Failed(error) => error_state("Cannot read this cluster", error),
             ConnectionStatus::TooLarge(error) => error_state(text::TOO_LARGE, error),
             ConnectionStatus::Scanning { read, total } => scan_progress(read, total),
             ConnectionStatus::ConnectingToZooKeeper => empty_state(

@@ -13,7 +13,7 @@ use clap::{Args, ValueEnum};
 use serde::Deserialize;
 use zooscope_cluster::zookeeper::{
     Authorities, ClientCertificate, ConnectOptions, ConnectString, Credentials, KerberosLogin, Pem,
-    Server, SocksProxy, TlsOptions, TrafficCounter,
+    ReplySizes, Server, SocksProxy, TlsOptions, TrafficCounter,
 };
 use zooscope_cluster::{AdminUrl, HistoryLimits, Options, ReadRate};
 use zooscope_host::certificates::{Store, is_store};
@@ -433,6 +433,7 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
             .map(|auth| parse_credentials(&format!("{key}.auth"), auth))
             .transpose()?,
         max_reply_bytes: table.reply_mib * MIB,
+        reply_sizes: ReplySizes::new(table.jute_maxbuffer),
         traffic: TrafficCounter::default(),
         connect,
     };

@@ -1,6 +1,7 @@
 #![cfg_attr(doc, doc = include_str!("mirror/README.md"))]
 
 mod batch;
+mod budget;
 mod callers;
 mod catch_up;
 mod driver;

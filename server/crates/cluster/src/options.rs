@@ -175,6 +175,7 @@ impl Options {
                 tls: None,
                 credentials: None,
                 max_reply_bytes: ConnectOptions::DEFAULT_MAX_REPLY_BYTES,
+                reply_sizes: crate::zookeeper::ReplySizes::default(),
                 traffic: crate::zookeeper::TrafficCounter::default(),
             },
             has_unencrypted_password: false,

@@ -1,21 +1,22 @@
-//! Fills batches of reads, so that neither a request nor its reply is too large.
+//! Fills batches of reads, each of which is one request in the read budget. A batch is sized by the
+//! expected size of its znodes. Its replies are bounded whatever their real size is, because the
+//! session sends it in parts.
 
 use std::collections::VecDeque;
 
+use zooscope_model::Znode;
 use zooscope_protocol::ZnodePath;
 
 use super::throttle::ReadLimits;
-use crate::zookeeper::{Read, ReadResult};
+use crate::zookeeper::{ChildCount, Read, ReadResult, STAT_BYTES, data_bytes};
 
 /// The maximum number of reads in one batch.
 const MAX_READS: usize = 1_000;
-/// The maximum number of bytes of paths in one batch. ZooKeeper closes the connection if a request
-/// is larger than 1 MiB.
-const MAX_REQUEST_BYTES: usize = 256 * 1024;
 /// The expected length of a child's name: a sequential name with a GUID.
 pub(super) const NAME_BYTES: usize = 56;
-/// The size of a stat and the framing around it.
-pub(super) const STAT_BYTES: usize = 88;
+/// The largest data that a check reads just to get its stat. The stat alone needs a request of its
+/// own, which costs the server about as much as this data.
+const MAX_CHECKED_BYTES: usize = 1024;
 
 /// Sizes batches so that each reply is near the target size.
 #[derive(Debug)]
@@ -33,8 +34,6 @@ pub(super) struct Batch {
     target_bytes: usize,
     /// The expected size of the reply so far, in bytes.
     answer: usize,
-    /// The size of the request so far, in bytes.
-    request: usize,
     reads: usize,
 }
 
@@ -72,7 +71,6 @@ impl BatchSizer {
             max_reads,
             target_bytes,
             answer: 0,
-            request: 0,
             reads: 0,
         }
     }
@@ -84,7 +82,7 @@ impl BatchSizer {
         pending: &mut VecDeque<ZnodePath>,
     ) -> Vec<Read> {
         let mut batch = self.new_batch(target_bytes);
-        std::iter::from_fn(|| pending.pop_front_if(|path| batch.try_add_data(path)))
+        std::iter::from_fn(|| pending.pop_front_if(|_| batch.try_add_data()))
             .map(Read::Data)
             .collect()
     }
@@ -93,11 +91,9 @@ impl BatchSizer {
     pub(super) fn learn(&mut self, results: &[ReadResult]) {
         let mut bytes = 0;
         let mut znodes = 0;
-        for result in results {
-            if let ReadResult::Data(data, _) = result {
-                bytes += data.as_ref().map_or(0, Vec::len);
-                znodes += 1;
-            }
+        for data_bytes in results.iter().filter_map(ReadResult::data_bytes) {
+            bytes += data_bytes;
+            znodes += 1;
         }
 
         if let Some(mean) = bytes.checked_div(znodes) {
@@ -118,46 +114,42 @@ impl Batch {
         self
     }
 
-    pub(super) fn try_add_data(&mut self, path: &ZnodePath) -> bool {
-        self.try_add_stat(path, self.data_bytes)
+    pub(super) fn try_add_data(&mut self) -> bool {
+        self.try_add(self.data_bytes + STAT_BYTES)
     }
 
-    pub(super) fn try_add_stat(&mut self, path: &ZnodePath, data_bytes: usize) -> bool {
-        self.try_add(data_bytes + STAT_BYTES, path)
+    pub(super) fn try_add_children(&mut self, count: ChildCount) -> bool {
+        self.try_add(count.children.saturating_mul(NAME_BYTES).max(STAT_BYTES))
     }
 
-    pub(super) fn try_add_children(&mut self, path: &ZnodePath, count: usize) -> bool {
-        self.try_add(count.saturating_mul(NAME_BYTES), path)
+    /// Returns the cheapest read that gets the stat of a mirrored znode, or `None` if the batch is
+    /// full.
+    pub(super) fn try_add_check(
+        &mut self,
+        path: &ZnodePath,
+        znode: &Znode,
+        has_multi_read: bool,
+    ) -> Option<Read> {
+        let data_bytes = data_bytes(&znode.stat());
+        let (read, cost) = match has_multi_read {
+            true if data_bytes <= MAX_CHECKED_BYTES => (Read::Data(path.clone()), data_bytes),
+            true => (Read::Stat(path.clone()), MAX_CHECKED_BYTES),
+            false => (Read::Stat(path.clone()), 0),
+        };
+        self.try_add(cost + STAT_BYTES).then_some(read)
     }
 
     /// Adds a read if there is room for its answer. The first read always fits.
-    fn try_add(&mut self, answer_bytes: usize, path: &ZnodePath) -> bool {
+    fn try_add(&mut self, answer_bytes: usize) -> bool {
         let answer = self.answer.saturating_add(answer_bytes);
-        // The 16 bytes allow for the header of the operation and the length of its path.
-        let request = self.request + path.as_str().len() + 16;
-        let full = answer > self.target_bytes
-            || request > MAX_REQUEST_BYTES
-            || self.reads == self.max_reads;
-        if full && self.reads > 0 {
+        let is_full = answer > self.target_bytes || self.reads == self.max_reads;
+        if is_full && self.reads > 0 {
             return false;
         }
-        (self.answer, self.request, self.reads) = (answer, request, self.reads + 1);
+
+        (self.answer, self.reads) = (answer, self.reads + 1);
         true
     }
-}
-
-pub(super) fn answer_bytes(results: &[ReadResult]) -> usize {
-    let bytes = |result: &ReadResult| match result {
-        ReadResult::Data(data, _) => data.as_ref().map_or(0, Vec::len) + STAT_BYTES,
-        ReadResult::Stat(_) => STAT_BYTES,
-        ReadResult::Children(names) => names_bytes(names),
-        ReadResult::Failed(_) => 0,
-    };
-    results.iter().map(bytes).sum()
-}
-
-pub(super) fn names_bytes(names: &[String]) -> usize {
-    names.iter().map(|name| name.len() + 4).sum()
 }
 
 #[cfg(test)]
@@ -174,26 +166,36 @@ mod tests {
             .collect()
     }
 
+    fn data(data_length: i32) -> ReadResult {
+        let stat = Stat {
+            data_length,
+            ..Stat::default()
+        };
+        ReadResult::Data(None, stat)
+    }
+
     #[test]
     fn batch_size_follows_the_size_of_znodes() {
         let mut sizer = BatchSizer::default();
         assert!(sizer.next_batch(TARGET, &mut paths(2_000)).len() < 300);
         for _ in 0..12 {
-            sizer.learn(&vec![
-                ReadResult::Data(Some(vec![0; 64]), Stat::default());
-                100
-            ]);
+            sizer.learn(&vec![data(64); 100]);
         }
         assert_eq!(sizer.next_batch(TARGET, &mut paths(2_000)).len(), MAX_READS);
-        sizer.learn(&[ReadResult::Data(Some(vec![0; 1_000_000]), Stat::default())]);
+        sizer.learn(&[data(1_000_000)]);
         assert_eq!(sizer.next_batch(TARGET, &mut paths(2_000)).len(), 1);
     }
 
     #[test]
     fn huge_directory_is_listed_alone() {
+        let count = |children| ChildCount {
+            children,
+            at: tokio::time::Instant::now(),
+        };
+
         let mut batch = BatchSizer::default().new_batch(TARGET);
-        assert!(batch.try_add_children(&ZnodePath::root(), 1_000_000));
-        assert!(!batch.try_add_children(&ZnodePath::root(), 1));
-        assert!(!batch.try_add_data(&ZnodePath::root()));
+        assert!(batch.try_add_children(count(1_000_000)));
+        assert!(!batch.try_add_children(count(1)));
+        assert!(!batch.try_add_data());
     }
 }

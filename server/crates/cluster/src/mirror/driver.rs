@@ -21,6 +21,7 @@ use zooscope_protocol::fact::mirror_error::MirrorError;
 use zooscope_protocol::{ClusterStatus, EventKind, Timestamp, ZnodePath, Zxid};
 
 use super::Mirror;
+use super::budget::Account;
 use super::callers::Call;
 use super::health::{probe_health, sync_server};
 use super::publisher::Publisher;
@@ -205,6 +206,7 @@ impl Driver {
             now,
             revision: self.mirror.current(),
             bunch_end: session.bunch_complete_at(now),
+            large_znodes_due: self.reader.large_znodes_due(now),
             is_throttled: self.reader.is_throttled(),
             is_read_only: session.connection_state() == ConnectionState::ReadOnly,
         }
@@ -407,7 +409,7 @@ impl Driver {
         let reader = self.reader.clone();
         self.requests.push(Box::pin(async move {
             let mut watches = Vec::new();
-            let reply = execute(&reader, request, &mut watches).await?;
+            let reply = execute(&reader, lane, request, &mut watches).await?;
             Ok((lane, reply, watches))
         }));
     }
@@ -417,12 +419,15 @@ impl Driver {
 /// `watches`.
 async fn execute(
     reader: &Reader,
+    lane: Lane,
     request: Request,
     watches: &mut NewWatches,
 ) -> Result<Reply, Error> {
     let session = &reader.session;
     match request {
-        Request::Znodes(paths) => reader.read_znodes(paths).await.map(Reply::Znodes),
+        Request::Znodes(account, paths) => {
+            reader.read_znodes(account, paths).await.map(Reply::Znodes)
+        }
         Request::List(directories) => {
             let results = reader.list(&directories).await?;
 
@@ -435,7 +440,11 @@ async fn execute(
             Ok(Reply::Listings(listings))
         }
         Request::Check(reads) => {
-            let results = reader.send_batch(&reads).await?;
+            let account = match lane {
+                Lane::Refresh(_) => Account::Users,
+                _ => Account::Mirror,
+            };
+            let results = reader.check(account, &reads).await?;
             Ok(Reply::Checked(reads, results))
         }
         Request::Ping => retry_throttled(|| session.ping())

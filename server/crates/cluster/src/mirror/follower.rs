@@ -51,6 +51,9 @@ const LOGIN_PAUSES: Range<Duration> = Duration::from_secs(5)..Duration::from_sec
 /// because each new session reads the whole tree. Even with jitter, a pause stays below the 30
 /// seconds after which a missing session counts as an outage.
 const RESCAN_PAUSES: Range<Duration> = Duration::from_secs(1)..Duration::from_secs(20);
+/// The shortest and the longest pause after a reply that was too long. The server builds that reply
+/// again for each attempt.
+const LONG_REPLY_PAUSES: Range<Duration> = Duration::from_secs(5)..Duration::from_secs(240);
 /// If a session has lasted this long before it is lost, the next session is opened without a pause.
 const STABLE_SESSION: Duration = Duration::from_secs(60);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
@@ -105,6 +108,9 @@ pub(super) struct Follower {
     has_tree: bool,
     /// The number of failed scans since the last complete one.
     failed_scans: u32,
+    /// Why the previous session ended, if the server or the relay refused one of its reads. The
+    /// status keeps that reason during the next scan.
+    refusal: Option<Error>,
     /// The time at which the previous session stopped following changes. Events since then may be
     /// missing.
     disconnected_since: Option<Instant>,
@@ -149,6 +155,7 @@ impl Follower {
             check: None,
             has_tree: false,
             failed_scans: 0,
+            refusal: None,
             disconnected_since: None,
             last_zxid: Zxid::default(),
             has_seen_rollback: false,
@@ -158,8 +165,9 @@ impl Follower {
 
     /// Runs one session after another, for ever.
     ///
-    /// The pause between two sessions grows in two cases: while attempts to connect keep failing
-    /// (`attempt`), and while sessions keep getting lost soon after they were opened (`losses`).
+    /// The pause between two sessions grows in three cases: while attempts to connect keep failing
+    /// (`attempt`), while sessions keep getting lost soon after they were opened (`losses`), and
+    /// while reads are refused.
     pub(super) async fn run(&mut self) {
         let mut attempt = 0_u32;
         let mut losses = 0_u32;
@@ -172,9 +180,8 @@ impl Follower {
                     if opened_at.elapsed() >= STABLE_SESSION {
                         losses = 0;
                     }
-                    if let SessionState::Failing { .. } = self.writer.mirror.session_state() {
-                        let now = self.writer.mirror.clock().now();
-                        tokio::time::sleep(rescan_pause(losses, self.scan_size(), now)).await;
+                    if let Some(pause) = self.pause_after_session(losses) {
+                        tokio::time::sleep(pause).await;
                         losses = losses.saturating_add(1);
                     }
                 }
@@ -191,6 +198,23 @@ impl Follower {
                     attempt = attempt.saturating_add(1);
                 }
             }
+        }
+    }
+
+    /// Returns the pause before the next session, or `None` if the last one did not fail.
+    fn pause_after_session(&self, earlier_losses: u32) -> Option<Duration> {
+        let now = self.writer.mirror.clock().now();
+        let failures = earlier_losses.max(self.failed_scans.saturating_sub(1));
+
+        match (&self.refusal, self.writer.mirror.session_state()) {
+            (Some(Error::ReplyTooLong), _) => {
+                Some(reconnect_pause(&LONG_REPLY_PAUSES, failures, now))
+            }
+            (Some(_), _) => Some(reconnect_pause(&RESCAN_PAUSES, failures, now)),
+            (None, SessionState::Failing { .. }) => {
+                Some(rescan_pause(earlier_losses, self.scan_size(), now))
+            }
+            (None, _) => None,
         }
     }
 
@@ -311,6 +335,7 @@ impl Follower {
             error = driver.collect_events() => Err(error.into()),
             scanned = self.scan(&active, &mut memory) => scanned,
         };
+        self.refusal = None;
         let interruption = match scanned {
             Ok(gaps) => {
                 let memory = LiveMemory::new(&share, &self.writer.tree, memory.total_bytes());
@@ -336,7 +361,11 @@ impl Follower {
 
         match interruption {
             Interruption::Failed(error) => {
-                self.warn("lost the connection to ZooKeeper", &error);
+                self.refusal = is_refused_read(&error).then(|| error.clone());
+                match self.refusal {
+                    Some(_) => self.warn("cannot read the tree", &error),
+                    None => self.warn("lost the connection to ZooKeeper", &error),
+                }
                 self.report_error(&error, self.writer.mirror.clock().read());
             }
             Interruption::NoRoom(no_room) => self.stop(StopCause::Growth, no_room),
@@ -457,12 +486,18 @@ impl Follower {
         memory: &mut ScanMemory<'_>,
     ) -> Result<ScanGaps, ScanError> {
         let has_tree = self.has_tree;
-        if has_tree {
-            self.writer
-                .set_status(ClusterStatus::Stale, Some(MirrorError::Rescanning));
-        } else {
-            self.writer.set_status(ClusterStatus::Scanning, None);
-        }
+        let usual_status = match has_tree {
+            true => (ClusterStatus::Stale, Some(MirrorError::Rescanning)),
+            false => (ClusterStatus::Scanning, None),
+        };
+        let refused = self
+            .refusal
+            .as_ref()
+            .map(|error| self.describe_error(error));
+        let (status, error) = refused.map_or(usual_status.clone(), |(status, cause)| {
+            (status, Some(cause))
+        });
+        self.writer.set_status(status, error);
 
         let started = Instant::now();
         let scanned_at = self.writer.mirror.clock().now();
@@ -509,6 +544,9 @@ impl Follower {
         if let Some(since) = self.disconnected_since.take() {
             self.report_gap(active, &before, &tree, since);
         }
+
+        let (status, error) = usual_status;
+        self.writer.set_status(status, error);
 
         let znodes = tree.len();
         self.has_tree = true;
@@ -619,7 +657,7 @@ impl Follower {
     fn describe_error(&self, error: &Error) -> (ClusterStatus, MirrorError) {
         let is_misconfigured = matches!(error, Error::NoNode | Error::NoAuth)
             || error.reaction() == Reaction::Reconfigure;
-        let status = if is_misconfigured {
+        let status = if is_misconfigured || is_refused_read(error) && !self.has_tree {
             ClusterStatus::Failed
         } else if self.has_tree {
             ClusterStatus::Stale
@@ -638,6 +676,12 @@ impl Follower {
         };
         (status, cause)
     }
+}
+
+/// Whether a read has failed although the session works. [`Error::NoNode`] and [`Error::NoAuth`]
+/// refer to the root, which the next session checks before it scans.
+fn is_refused_read(error: &Error) -> bool {
+    error.reaction() == Reaction::Accept && !matches!(error, Error::NoNode | Error::NoAuth)
 }
 
 /// Returns the pause before the next scan after a lost session. `earlier_losses` is the number of

@@ -16,7 +16,7 @@ use super::batch::{Batch, NAME_BYTES};
 use super::reader::Reader;
 use super::tree_memory::LISTED_CHILD_BYTES;
 use crate::memory::MemoryShare;
-use crate::zookeeper::{Error, Read, ReadResult, SrvrAnswer};
+use crate::zookeeper::{ChildCount, Error, Read, ReadResult, SrvrAnswer};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -241,8 +241,7 @@ struct Walk {
 }
 
 enum Step {
-    /// Lists a directory that has this many children.
-    List(PendingDirectory, usize),
+    List(PendingDirectory, ChildCount),
     ReadChildren(PendingDirectory, Vec<String>),
 }
 
@@ -279,7 +278,7 @@ impl Walk {
         directory: Option<PendingDirectory>,
         result: ReadResult,
     ) -> Result<(), Error> {
-        if let (Read::Children(_), Some(directory)) = (&read, directory) {
+        if let (Read::Children(..), Some(directory)) = (&read, directory) {
             let names = match result {
                 ReadResult::Children(names) => names,
                 ReadResult::Failed(Error::NoNode | Error::NoAuth)
@@ -300,7 +299,7 @@ impl Walk {
             return Ok(());
         };
 
-        let children = record.stat.num_children.unsigned_abs() as usize;
+        let children = ChildCount::of(&record.stat);
         let descends = record.readable && reader.leave_out.place(&path) == Place::Mirrored;
         let opened = self.outline.add(directory, path, record, descends);
         self.stack
@@ -315,11 +314,11 @@ impl Walk {
         while let Some(step) = self.stack.last_mut() {
             match step {
                 &mut Step::List(directory, children) => {
-                    let count = children as u64;
+                    let count = children.children as u64;
                     let fits = count <= MIN_LISTED_CHILDREN || self.names + count <= self.max_names;
                     match self.outline.path(directory).filter(|_| fits).cloned() {
-                        Some(path) if batch.try_add_children(&path, children) => {
-                            reads.push((Read::Children(path), Some(directory)));
+                        Some(path) if batch.try_add_children(children) => {
+                            reads.push((Read::Children(path, children), Some(directory)));
                         }
                         Some(_) => break,
                         None => self.outline.skip_listing(directory),
@@ -334,7 +333,7 @@ impl Walk {
 
                     let parent = self.outline.path(*directory);
                     match parent.and_then(|parent| parent.child(name).ok()) {
-                        Some(path) if batch.try_add_data(&path) => {
+                        Some(path) if batch.try_add_data() => {
                             reads.push((Read::Data(path), Some(*directory)));
                         }
                         Some(_) => break,

@@ -1,24 +1,27 @@
-//! Reads changed znodes in batches, no faster than the cluster's limits allow.
+//! Sends the reads of the mirror and of its users, no faster than the cluster's limits allow.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures::FutureExt;
 use futures::future::join_all;
+use futures::{FutureExt as _, TryFutureExt as _};
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use zooscope_host::clock::Clock;
 use zooscope_model::{Coverage, LeaveOut, Record, Tree};
 use zooscope_protocol::{AclEntry, Stat, ZnodePath};
 
-use super::batch::{Batch, BatchSizer, STAT_BYTES, answer_bytes, names_bytes};
+use super::batch::{Batch, BatchSizer};
+use super::budget::Account;
 use super::callers::Callers;
 use super::session::{ChildWatch, Session};
-use super::throttle::{MAX_REQUESTS_IN_FLIGHT, ReadLimits, Throttle};
-use crate::zookeeper::{Error, Listing, Reaction, Read, ReadResult, SessionHandle};
+use super::throttle::{ReadLimits, Throttle};
+use crate::zookeeper::{
+    Error, Listing, Reaction, Read, ReadResult, STAT_BYTES, SessionHandle, ZnodeSizes, data_bytes,
+    names_bytes,
+};
 
 /// The listing of a directory, with its child watch if one was set. It is `None` if the directory
 /// is gone or not readable.
@@ -32,7 +35,8 @@ pub struct Reader {
     pub(super) callers: Callers,
     pub(super) limits: ReadLimits,
     clock: Clock,
-    in_flight: Semaphore,
+    /// Each account has one request in flight. Its other requests wait here, in their order.
+    queues: [tokio::sync::Mutex<()>; Account::COUNT],
     throttle: Mutex<Throttle>,
     sizer: Mutex<BatchSizer>,
     /// Whether the server has throttled the last request.
@@ -40,6 +44,30 @@ pub struct Reader {
     /// Whether the server has refused to return the stat of a private znode. If so, the stats of
     /// other private znodes are not requested.
     withholds_stats: AtomicBool,
+}
+
+/// An account's permission to send one request of the read budget. Dropping it charges the account,
+/// so a request that is cancelled is paid for too.
+struct Turn<'a> {
+    throttle: &'a Mutex<Throttle>,
+    account: Account,
+    sent: Instant,
+    requests: usize,
+    bytes: usize,
+    _queue: tokio::sync::MutexGuard<'a, ()>,
+}
+
+impl Drop for Turn<'_> {
+    fn drop(&mut self) {
+        let mut throttle = self.throttle.lock();
+        throttle.record_answer(
+            self.account,
+            self.sent,
+            Instant::now(),
+            self.requests,
+            self.bytes,
+        );
+    }
 }
 
 impl Reader {
@@ -58,7 +86,7 @@ impl Reader {
             callers,
             limits,
             clock,
-            in_flight: Semaphore::new(MAX_REQUESTS_IN_FLIGHT),
+            queues: Default::default(),
             throttle: Mutex::new(Throttle::new(limits)),
             sizer: Mutex::new(sizer),
             is_throttled: AtomicBool::new(false),
@@ -74,9 +102,10 @@ impl Reader {
     pub async fn data(&self, path: &ZnodePath) -> Result<(Option<Vec<u8>>, Stat), Error> {
         let answer = self
             .send(
+                Account::Users,
                 1,
                 || self.session.data(path),
-                |(data, _)| data.as_ref().map_or(0, Vec::len) + STAT_BYTES,
+                |(_, stat)| data_bytes(stat) + STAT_BYTES,
             )
             .await;
         if answer == Err(Error::NoAuth) {
@@ -95,24 +124,39 @@ impl Reader {
         tree: &Tree,
         paths: &[ZnodePath],
     ) -> Result<HashSet<ZnodePath>, Error> {
-        let mut pending: VecDeque<_> = paths.iter().map(|path| cheapest_read(tree, path)).collect();
+        let has_multi_read = self.session.has_multi_read();
+        let mut pending: VecDeque<_> = paths
+            .iter()
+            .map(|path| (path.clone(), tree.get(path)))
+            .collect();
         let mut withdrawn = HashSet::new();
 
         while !pending.is_empty() {
             let mut batch = self.new_batch();
-            let mut fits =
-                |(read, bytes): &mut (Read, usize)| batch.try_add_stat(read.path(), *bytes);
-            let reads: Vec<Read> = std::iter::from_fn(|| pending.pop_front_if(&mut fits))
-                .map(|(read, _)| read)
-                .collect();
+            let mut reads = Vec::new();
+            while let Some((path, znode)) = pending.front() {
+                let read = match znode.filter(|znode| znode.readable()) {
+                    Some(znode) => batch.try_add_check(path, znode, has_multi_read),
+                    None => batch.try_add_data().then(|| Read::Data(path.clone())),
+                };
+                let Some(read) = read else { break };
+                reads.push(read);
+                pending.pop_front();
+            }
 
-            let results = self.send_batch(&reads).await?;
+            let results = self.check(Account::Users, &reads).await?;
             for (read, result) in reads.into_iter().zip(results) {
+                let path = read.into_path();
                 match result {
                     ReadResult::Failed(Error::NoAuth | Error::NoNode) => {
-                        withdrawn.insert(read.into_path());
+                        withdrawn.insert(path);
                     }
                     ReadResult::Failed(error) => return Err(error),
+                    // Servers before 3.8.4 and 3.9.2 return a stat whatever the ACL says. So if the
+                    // ACL has changed, only a read of the data shows whether that is allowed.
+                    ReadResult::Stat(stat) if !has_same_acl(tree, &path, &stat) => {
+                        pending.push_back((path, None));
+                    }
                     ReadResult::Data(..) | ReadResult::Children(_) | ReadResult::Stat(_) => {}
                 }
             }
@@ -130,8 +174,13 @@ impl Reader {
     /// Returns the same errors as [`SessionHandle::acl_and_stat`]. A throttled request is retried.
     pub async fn acl(&self, path: &ZnodePath) -> Result<(Vec<AclEntry>, Stat), Error> {
         let session = self.handle()?;
-        self.send(1, || session.acl_and_stat(path), |_| STAT_BYTES)
-            .await
+        self.send(
+            Account::Users,
+            1,
+            || session.acl_and_stat(path),
+            |_| STAT_BYTES,
+        )
+        .await
     }
 
     pub(super) fn handle(&self) -> Result<&SessionHandle, Error> {
@@ -142,53 +191,87 @@ impl Reader {
         self.is_throttled.load(Ordering::Relaxed)
     }
 
+    /// Returns `None` if a large znode can be read without waiting, or else when to ask again.
+    pub(super) fn large_znodes_due(&self, now: Instant) -> Option<Instant> {
+        self.throttle.lock().due(Account::LargeZnodes, now)
+    }
+
+    /// Reads a batch of znodes whose sizes are unknown, and sizes later batches by the result.
     pub(super) async fn read(&self, reads: &[Read]) -> Result<Vec<ReadResult>, Error> {
-        let results = self.send_batch(reads).await?;
+        let results = self.send_batch(Account::Mirror, reads, ZnodeSizes::Unknown);
+        let results = results.await?;
         self.sizer.lock().learn(&results);
         Ok(results)
     }
 
-    /// Sends a batch of reads. Unlike [`Self::read`], this does not use the size of the reply to
-    /// adjust the size of later batches.
-    pub(super) async fn send_batch(&self, reads: &[Read]) -> Result<Vec<ReadResult>, Error> {
-        self.send(
-            self.count_requests(reads),
-            || self.session.read(reads),
-            |results| answer_bytes(results),
-        )
-        .await
+    /// Reads a batch that was sized by the mirrored znodes.
+    pub(super) async fn check(
+        &self,
+        account: Account,
+        reads: &[Read],
+    ) -> Result<Vec<ReadResult>, Error> {
+        self.send_batch(account, reads, ZnodeSizes::Small).await
     }
 
-    fn count_requests(&self, reads: &[Read]) -> usize {
-        if self.session.has_multi_read() {
-            1
-        } else {
-            reads.len()
+    /// Sends a batch within the rate limits. Its parts count as one request, unless its znodes turn
+    /// out to be large: then the rest waits for another turn. The results have only as much data as
+    /// the tree keeps.
+    async fn send_batch(
+        &self,
+        account: Account,
+        reads: &[Read],
+        sizes: ZnodeSizes,
+    ) -> Result<Vec<ReadResult>, Error> {
+        let mut batch = self.session.splitter().split(reads, sizes);
+        let mut retries = Retries::default();
+
+        while !batch.is_complete() {
+            let mut turn = self.take_turn(account).await;
+            let (earlier_reads, earlier_bytes) = (batch.results.len(), batch.received_bytes);
+            let outcome = batch
+                .read_more(|part| self.session.read_part(part).map_ok(shorten_data))
+                .await;
+
+            turn.bytes = batch.received_bytes - earlier_bytes;
+            if !self.session.has_multi_read() {
+                turn.requests = (batch.results.len() - earlier_reads).max(1);
+            }
+
+            self.note_throttling(&outcome);
+            match outcome {
+                Err(error) if error.reaction() == Reaction::Retry => retries.pause().await,
+                outcome => outcome?,
+            }
         }
+        Ok(batch.results)
     }
 
     /// Sends a request within the rate limits, and retries it while the server throttles it.
-    ///
-    /// It first waits for a free slot and for the end of the throttle's pause, and measures the
-    /// server's load if that is due. Afterwards it reports the latency and the size of the answer
-    /// to the throttle, which derives the next pause from them. `requests` is the number of
-    /// ZooKeeper requests that `request` sends, and `size` returns the size of the answer.
+    /// `requests` is the number of ZooKeeper requests that `request` sends, and `size` returns the
+    /// size of the answer.
     async fn send<T, F: Future<Output = Result<T, Error>>>(
         &self,
+        account: Account,
         requests: usize,
         request: impl Fn() -> F,
         size: impl FnOnce(&T) -> usize,
     ) -> Result<T, Error> {
-        let permits = self.throttle.lock().limits().permits();
-        // The semaphore is never closed.
-        let _permits = self
-            .in_flight
-            .acquire_many(permits)
-            .await
-            .map_err(|_| Error::NoAnswer)?;
+        let mut turn = self.take_turn(account).await;
+        turn.requests = requests;
 
-        let due = self.throttle.lock().due();
-        if let Some(due) = due {
+        let answer = retry_throttled(|| request().inspect(|answer| self.note_throttling(answer)));
+        let answer = answer.await?;
+        turn.bytes = size(&answer);
+        Ok(answer)
+    }
+
+    /// Waits for the account's earlier requests and for its budget, and measures the server's load
+    /// if that is due.
+    async fn take_turn(&self, account: Account) -> Turn<'_> {
+        let queue = self.queues[account as usize].lock().await;
+        loop {
+            let due = self.throttle.lock().due(account, Instant::now());
+            let Some(due) = due else { break };
             tokio::time::sleep_until(due).await;
         }
 
@@ -201,24 +284,26 @@ impl Reader {
         }
 
         let sent = Instant::now();
-        let answer = retry_throttled(|| {
-            request().inspect(|answer| {
-                self.is_throttled
-                    .store(matches!(answer, Err(Error::Throttled)), Ordering::Relaxed);
-            })
-        })
-        .await;
+        self.throttle.lock().record_request(account, sent);
+        Turn {
+            throttle: &self.throttle,
+            account,
+            sent,
+            requests: 1,
+            bytes: 0,
+            _queue: queue,
+        }
+    }
 
-        let bytes = answer.as_ref().map_or(0, size);
-        self.throttle
-            .lock()
-            .record_answer(sent, Instant::now(), requests, bytes);
-        answer
+    fn note_throttling<T>(&self, answer: &Result<T, Error>) {
+        let is_throttled = matches!(answer, Err(Error::Throttled));
+        self.is_throttled.store(is_throttled, Ordering::Relaxed);
     }
 
     /// Reads znodes in as many batches as needed, one after the other.
     pub(super) async fn read_znodes(
         &self,
+        account: Account,
         paths: Vec<ZnodePath>,
     ) -> Result<Vec<(ZnodePath, Option<Record>)>, Error> {
         let mut pending = VecDeque::from(paths);
@@ -226,7 +311,14 @@ impl Reader {
         while !pending.is_empty() {
             let target_bytes = self.throttle.lock().update_batch_bytes();
             let batch = self.sizer.lock().next_batch(target_bytes, &mut pending);
-            let results = self.read(&batch).await?;
+            let results = match account {
+                Account::Mirror => self.read(&batch).await?,
+                // These znodes say nothing about the usual size.
+                _ => {
+                    self.send_batch(account, &batch, ZnodeSizes::Unknown)
+                        .await?
+                }
+            };
             for (read, result) in batch.into_iter().zip(results) {
                 let path = read.into_path();
                 let record = self.to_record(&path, result).await?;
@@ -244,6 +336,7 @@ impl Reader {
         directories: &[(ZnodePath, bool)],
     ) -> Result<Vec<ListResult>, Error> {
         self.send(
+            Account::Mirror,
             directories.len(),
             || {
                 let requests: Vec<_> = directories
@@ -302,8 +395,7 @@ impl Reader {
         match result {
             ReadResult::Data(data, stat) => {
                 let is_null = data.is_none();
-                let data = data.unwrap_or_default();
-                let data = Arc::from(&data[..data.len().min(Tree::DATA_BYTES)]);
+                let data = Arc::from(data.unwrap_or_default());
                 Ok(Some(Record {
                     stat,
                     data,
@@ -327,7 +419,12 @@ impl Reader {
     async fn private_record(&self, path: &ZnodePath) -> Result<Record, Error> {
         if !self.withholds_stats.load(Ordering::Relaxed) {
             match self
-                .send(1, || self.session.stat(path), |_| STAT_BYTES)
+                .send(
+                    Account::Mirror,
+                    1,
+                    || self.session.stat(path),
+                    |_| STAT_BYTES,
+                )
                 .await
             {
                 Err(Error::NoAuth) => self.withholds_stats.store(true, Ordering::Relaxed),
@@ -350,17 +447,32 @@ impl Reader {
     }
 }
 
-/// Returns the read with the smallest reply that needs the permission READ, and the size of its
-/// data. A stat does not do, because servers before 3.8.4 and 3.9.2 return it whatever the ACL
-/// says.
-fn cheapest_read(tree: &Tree, path: &ZnodePath) -> (Read, usize) {
-    let znode = tree.get(path);
-    match znode.filter(|znode| znode.stat().num_children > 0 || znode.is_left_out()) {
-        Some(directory) => {
-            let data_bytes = usize::try_from(directory.stat().data_length).unwrap_or_default();
-            (Read::Data(path.clone()), data_bytes)
+fn has_same_acl(tree: &Tree, path: &ZnodePath, stat: &Stat) -> bool {
+    let mirrored = tree.get(path).map(|znode| znode.stat());
+    mirrored.is_some_and(|known| (known.czxid, known.aversion) == (stat.czxid, stat.aversion))
+}
+
+/// Frees the data that the tree does not keep, so that a batch of large znodes takes little memory.
+fn shorten_data(mut results: Vec<ReadResult>) -> Vec<ReadResult> {
+    for result in &mut results {
+        if let ReadResult::Data(Some(data), _) = result
+            && data.len() > Tree::DATA_BYTES
+        {
+            *data = data[..Tree::DATA_BYTES].to_vec();
         }
-        None => (Read::Children(path.clone()), 0),
+    }
+    results
+}
+
+/// Counts the attempts at a request that the server throttles.
+#[derive(Debug, Default)]
+struct Retries(u32);
+
+impl Retries {
+    /// Waits 25 ms at first, and twice as long each time, up to 400 ms.
+    async fn pause(&mut self) {
+        tokio::time::sleep(Duration::from_millis(25 << self.0)).await;
+        self.0 = (self.0 + 1).min(4);
     }
 }
 
@@ -369,15 +481,12 @@ pub(super) async fn retry_throttled<T, F>(request: impl Fn() -> F) -> Result<T, 
 where
     F: Future<Output = Result<T, Error>>,
 {
-    const MAX_PAUSE: Duration = Duration::from_millis(400);
-
-    let mut pause = Duration::from_millis(25);
+    let mut retries = Retries::default();
     loop {
         match request().await {
             Err(error) if error.reaction() == Reaction::Retry => {}
             answer => return answer,
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(MAX_PAUSE);
+        retries.pause().await;
     }
 }

@@ -10,10 +10,14 @@ use zooscope_protocol::ZnodePath;
 
 use super::batch::Batch;
 use super::reader::Reader;
-use super::throttle::MAX_REQUESTS_IN_FLIGHT;
 use super::tracker::ScanGaps;
 use super::tree_memory::{NoRoom, ScanMemory};
-use crate::zookeeper::{Error, Read, ReadResult};
+use crate::zookeeper::{ChildCount, Error, Read, ReadResult};
+
+/// One batch is read while the next waits for its turn, and while an earlier one is processed.
+const MAX_PENDING_BATCHES: usize = 3;
+/// A directory with at most this many children may be listed in one request with others.
+const MAX_FEW_CHILDREN: usize = 32;
 
 #[derive(Debug)]
 pub(super) enum ScanError {
@@ -30,7 +34,7 @@ impl From<Error> for ScanError {
 
 /// Reads the whole tree, and returns it with the places that could not be read.
 ///
-/// The scan keeps several batches in flight. The stat of a znode shows whether it must be listed,
+/// The scan keeps several batches pending. The stat of a znode shows whether it must be listed,
 /// and each listing adds its children to the pending reads, until nothing is left. Memory is
 /// checked before each round of requests, so that the scan stops before the tree outgrows the
 /// limit.
@@ -47,16 +51,16 @@ pub(super) async fn scan(
     let mut tree = TreeBuilder::new(before);
     let mut gaps = ScanGaps::default();
     let mut pending = PendingReads::default();
-    pending.znodes.push_back(tree.root());
+    pending.znodes.push(tree.root());
 
     let mut in_flight = FuturesOrdered::new();
     let mut known = 1;
     loop {
         memory.check_reading().await.map_err(ScanError::NoRoom)?;
         reader.detect_other_clients().await;
-        while in_flight.len() < MAX_REQUESTS_IN_FLIGHT && !pending.is_empty() {
-            // Use smaller batches after failed scans, because those may have failed on a reply that
-            // was too long.
+        while in_flight.len() < MAX_PENDING_BATCHES && !pending.is_empty() {
+            // Use smaller batches after failed scans, because those may have timed out on a slow
+            // link.
             let batch = reader.new_batch().halved(failed_scans.min(5));
             let (reads, purposes) = pending.fill(batch, &tree);
             let reader = reader.clone();
@@ -84,9 +88,7 @@ pub(super) async fn scan(
             let path = read.into_path();
             match (purpose, result) {
                 (ReadPurpose::Children(open), ReadResult::Children(names)) => {
-                    let before = pending.znodes.len();
-                    pending.znodes.extend(tree.list(open, names));
-                    known += (pending.znodes.len() - before) as u64;
+                    known += pending.add_children(tree.list(open, names));
                 }
                 (
                     ReadPurpose::Children(open),
@@ -112,19 +114,19 @@ pub(super) async fn scan(
                             let record = reader.leave_out.apply(&path, record);
 
                             let open = tree.open(slot, path, &record);
-                            pending.znodes.extend(tree.list(open, names));
+                            pending.add_children(tree.list(open, names));
                         }
                         Some(record) if reader.leave_out.place(&path) == Place::Top => {
                             tree.leaf(slot, &reader.leave_out.apply(&path, record));
                         }
                         Some(record) if record.stat.num_children > 0 => {
-                            let count = record.stat.num_children as usize;
-                            memory.expect_children(count);
-                            pending.listings.push_back((
+                            let count = ChildCount::of(&record.stat);
+                            memory.expect_children(count.children);
+                            pending.add_listing(
                                 tree.open(slot, path.clone(), &record),
                                 path,
                                 count,
-                            ));
+                            );
                         }
                         Some(record) => tree.leaf(slot, &record),
                         None => tree.missing(slot),
@@ -156,45 +158,80 @@ enum ReadPurpose {
     Children(OpenDirectory),
 }
 
-/// The reads that a scan has yet to send. Znodes are read before further directories are listed, so
-/// that only a few directories are incomplete at once.
+/// The reads that a scan has yet to send.
+///
+/// Small directories are listed first, while their count of children is fresh, and their children
+/// are read next. A large directory is listed only when no other read is left. So only a few
+/// listings are in memory at once.
 #[derive(Debug, Default)]
 struct PendingReads {
-    znodes: VecDeque<TreeSlot>,
-    /// The directories to list, each with its number of children.
-    listings: VecDeque<(OpenDirectory, ZnodePath, usize)>,
+    small_directories: VecDeque<(OpenDirectory, ZnodePath, ChildCount)>,
+    /// A stack, from whose end the znodes are read.
+    znodes: Vec<TreeSlot>,
+    large_directories: VecDeque<(OpenDirectory, ZnodePath, ChildCount)>,
 }
 
 impl PendingReads {
     fn is_empty(&self) -> bool {
-        self.znodes.is_empty() && self.listings.is_empty()
+        self.small_directories.is_empty()
+            && self.znodes.is_empty()
+            && self.large_directories.is_empty()
+    }
+
+    fn add_listing(&mut self, open: OpenDirectory, path: ZnodePath, count: ChildCount) {
+        let directories = match count.children {
+            ..=MAX_FEW_CHILDREN => &mut self.small_directories,
+            _ => &mut self.large_directories,
+        };
+        directories.push_back((open, path, count));
+    }
+
+    /// Adds the children of a directory, and returns their number.
+    fn add_children(&mut self, children: impl Iterator<Item = TreeSlot>) -> u64 {
+        let start = self.znodes.len();
+        self.znodes.extend(children);
+        self.znodes[start..].reverse();
+        (self.znodes.len() - start) as u64
     }
 
     fn fill(&mut self, mut batch: Batch, tree: &TreeBuilder) -> (Vec<Read>, Vec<ReadPurpose>) {
         let mut reads = Vec::new();
-        let mut purposes = Vec::new();
-        while let Some(slot) = self.znodes.front().copied() {
-            let Some(path) = tree.path(slot) else {
-                self.znodes.pop_front();
-                continue;
-            };
-            if !batch.try_add_data(&path) {
-                return (reads, purposes);
-            }
+        take_listings(&mut self.small_directories, &mut batch, &mut reads);
 
-            self.znodes.pop_front();
-            reads.push(Read::Data(path));
-            purposes.push(ReadPurpose::Data(slot));
-        }
-
-        while let Some((open, path, _)) = self
-            .listings
-            .pop_front_if(|(_, path, count)| batch.try_add_children(path, *count))
+        while self.small_directories.is_empty()
+            && let Some(slot) = self.znodes.pop_if(|_| batch.try_add_data())
         {
-            reads.push(Read::Children(path));
-            purposes.push(ReadPurpose::Children(open));
+            let read = tree.path(slot).map(Read::Data);
+            reads.extend(read.map(|read| (read, ReadPurpose::Data(slot))));
         }
 
-        (reads, purposes)
+        if self.small_directories.is_empty() && self.znodes.is_empty() {
+            take_listings(&mut self.large_directories, &mut batch, &mut reads);
+        }
+        scatter(reads).unzip()
     }
+}
+
+fn take_listings(
+    directories: &mut VecDeque<(OpenDirectory, ZnodePath, ChildCount)>,
+    batch: &mut Batch,
+    reads: &mut Vec<(Read, ReadPurpose)>,
+) {
+    while let Some((open, path, count)) =
+        directories.pop_front_if(|(_, _, count)| batch.try_add_children(*count))
+    {
+        reads.push((Read::Children(path, count), ReadPurpose::Children(open)));
+    }
+}
+
+/// Reorders the reads of a batch, so that the first ones are spread evenly over all of it. The
+/// batch's first part then reveals a run of large znodes, wherever that run begins.
+fn scatter<T>(reads: Vec<T>) -> impl Iterator<Item = T> {
+    /// The range of `u32`, divided by the golden ratio.
+    const STEP: u32 = 0x9e37_79b9;
+
+    let positions = (0_u32..).map(|index| index.wrapping_mul(STEP));
+    let mut reads: Vec<_> = positions.zip(reads).collect();
+    reads.sort_unstable_by_key(|(position, _)| *position);
+    reads.into_iter().map(|(_, read)| read)
 }

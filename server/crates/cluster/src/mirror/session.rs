@@ -13,7 +13,7 @@ use zooscope_protocol::{SessionId, Stat, ZnodePath, Zxid};
 use crate::options::Options;
 use crate::zookeeper::{
     ConnectionState, Error, Listing, Progress, Read, ReadResult, ServerKind, ServerSoftware,
-    SessionHandle, WatchEvent,
+    SessionHandle, Splitter, WatchEvent,
 };
 
 pub(super) type Answer<'a, T> = BoxFuture<'a, Result<T, Error>>;
@@ -33,6 +33,7 @@ pub(super) trait Session: Debug + Send + Sync {
 
     fn id(&self) -> SessionId;
     fn software(&self) -> &ServerSoftware;
+    fn splitter(&self) -> &Splitter;
     fn connection_state(&self) -> ConnectionState;
     fn disconnected(&self) -> BoxFuture<'static, Error>;
     fn progress(&self) -> Progress;
@@ -45,7 +46,7 @@ pub(super) trait Session: Debug + Send + Sync {
     fn sync(&self) -> Answer<'_, ()>;
     fn stat<'a>(&'a self, path: &'a ZnodePath) -> Answer<'a, Option<Stat>>;
     fn data<'a>(&'a self, path: &'a ZnodePath) -> Answer<'a, (Option<Vec<u8>>, Stat)>;
-    fn read<'a>(&'a self, reads: &'a [Read]) -> Answer<'a, Vec<ReadResult>>;
+    fn read_part<'a>(&'a self, reads: &'a [Read]) -> Answer<'a, Vec<ReadResult>>;
     fn list<'a>(
         &'a self,
         path: &'a ZnodePath,
@@ -94,6 +95,10 @@ impl Session for SessionHandle {
         self.software()
     }
 
+    fn splitter(&self) -> &Splitter {
+        self.splitter()
+    }
+
     fn connection_state(&self) -> ConnectionState {
         self.connection_state()
     }
@@ -139,8 +144,8 @@ impl Session for SessionHandle {
         self.data(path).boxed()
     }
 
-    fn read<'a>(&'a self, reads: &'a [Read]) -> Answer<'a, Vec<ReadResult>> {
-        self.read(reads).boxed()
+    fn read_part<'a>(&'a self, reads: &'a [Read]) -> Answer<'a, Vec<ReadResult>> {
+        self.read_part(reads).boxed()
     }
 
     fn list<'a>(

@@ -1,15 +1,17 @@
-//! Runs the whole mirror against a simulated ZooKeeper, on a paused clock, and checks three
+//! Runs the whole mirror against a simulated ZooKeeper, on a paused clock, and checks four
 //! properties:
 //!
 //! 1. After the writes end, the mirror equals the server.
 //! 2. A live revision shows only holders that the server had within the mirror's stated age, and
 //!    has every member that is older than that age.
 //! 3. After a refresh, the subtree has every write that was confirmed before the refresh.
+//! 4. A reply has at most 32 MiB, or one znode or listing, and at most 128 MiB are in flight.
 //!
 //! Set `ZOOSCOPE_SEED` to repeat one seed and print its requests. Set `ZOOSCOPE_SIMULATION_SECONDS`
 //! to try new seeds for that many seconds.
 
 mod conformance;
+mod load;
 mod network;
 mod properties;
 mod scenarios;
@@ -25,12 +27,14 @@ use futures::FutureExt as _;
 use futures::future::{LocalBoxFuture, select_all};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
 use zooscope_host::clock::Clock;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use self::network::Network;
 use self::properties::Violation;
 use self::schedule::{Schedule, Setting, lock, path};
+use self::server::{Transaction, Write};
 use super::follower::Follower;
 use super::{Mirror, Reread};
 use crate::demand::Demand;
@@ -48,6 +52,7 @@ struct Simulation {
     setting: Setting,
     network: Network,
     mirror: Mirror,
+    _follower: AbortOnDropHandle<()>,
 }
 
 impl Simulation {
@@ -60,7 +65,7 @@ impl Simulation {
         let read_rate = ReadRate {
             requests_per_second: NonZeroU32::new(500).unwrap(),
             kib_per_second: NonZeroU32::new(16_384).unwrap(),
-            is_adaptive: true,
+            is_adaptive: setting.is_rate_adaptive,
         };
         let options = Arc::new(Options {
             read_rate,
@@ -81,13 +86,26 @@ impl Simulation {
             Demand::default(),
             reports,
         );
-        tokio::spawn(async move { follower.run().await });
+        let follower = tokio::spawn(async move { follower.run().await });
 
         Self {
             setting,
             network,
             mirror,
+            _follower: AbortOnDropHandle::new(follower),
         }
+    }
+
+    fn commit(&self, writes: impl IntoIterator<Item = Write>) {
+        self.network
+            .commit(Transaction::Multi(writes.into_iter().collect()));
+    }
+
+    async fn shows_within(&self, path: &ZnodePath, limit: Duration) -> bool {
+        let revision = self
+            .mirror
+            .wait_for(limit, |revision| revision.tree.get(path).is_some());
+        revision.await.tree.get(path).is_some()
     }
 
     /// Checks the locks while `writing` runs, and until the mirror equals the server.
@@ -159,12 +177,19 @@ impl Simulation {
         outdated.map_or(Ok(()), |path| Err(Violation::LostWrite(path)))
     }
 
+    /// Waits until the mirror is live and equals the server. Also fails if a reply so far was too
+    /// large.
     async fn settle(&self) -> Result<(), Violation> {
         let started = Instant::now();
         loop {
             sleep(Duration::from_millis(500)).await;
 
-            let history = &self.network.0.lock().history;
+            let mut state = self.network.0.lock();
+            if let Some(violation) = state.overload.take() {
+                return Err(violation);
+            }
+
+            let history = &state.history;
             let tree = &self.mirror.current().tree;
             let violation = match history.find_outdated(tree, &ZnodePath::root(), history.newest())
             {

@@ -383,9 +383,8 @@ impl Mirror {
         }
 
         let reader = self.reader()?;
-        let session = reader.handle()?;
-        let acl = session.acl(path).await.ok();
-        let answer = session.data(path).await;
+        let acl = reader.acl(path).await.ok().map(|(acl, _)| acl);
+        let answer = reader.data(path).await;
 
         // If the mirror's copy differs, have it read again now. The background search for changes
         // without an event may take an hour to reach this znode.

@@ -5,10 +5,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::budget::{Account, Budget};
 use crate::options::ReadRate;
-
-/// How many requests may be in flight at once if the rate is not limited.
-pub(super) const MAX_REQUESTS_IN_FLIGHT: usize = 4;
 
 /// Paces the requests of one session. While ZooKeeper is idle, there is only a short pause after
 /// each answer. While it is busy, the configured rates apply. During a scan without other clients,
@@ -26,9 +24,8 @@ pub(super) struct Throttle {
     /// How busy other clients keep the server: 0 is idle, 1 is so busy that the configured rates
     /// apply.
     load: f64,
-    /// When the next request may be sent; `None` before the first answer.
-    due: Option<Instant>,
-    /// The latency of the last read.
+    budget: Budget,
+    /// The latency of the mirror's last read.
     latency: Duration,
     bytes_since_probe: usize,
     /// When to count the requests of other clients next.
@@ -119,16 +116,6 @@ impl ReadLimits {
     pub(super) fn max_listings_at_once(&self) -> usize {
         self.max_single_reads().div_ceil(5)
     }
-
-    /// How many of the [`MAX_REQUESTS_IN_FLIGHT`] permits a request needs: all of them if the rate
-    /// is limited.
-    pub(super) fn permits(&self) -> u32 {
-        if self.requests_per_second >= Self::UNLIMITED {
-            1
-        } else {
-            MAX_REQUESTS_IN_FLIGHT as u32
-        }
-    }
 }
 
 impl Throttle {
@@ -146,6 +133,9 @@ impl Throttle {
     const BYTES_BETWEEN_PROBES: usize = 1024 * 1024;
     /// How many requests may be sent without pauses after an idle time.
     const BURST_REQUESTS: f64 = 4.0;
+    /// The mirror may also use this much of the budget without a pause. At the default rate that is
+    /// the largest znode, so the reads of locks need not wait after a new large one.
+    const MIRROR_CREDIT: Duration = Duration::from_millis(64);
     /// The shortest and the longest time between two counts of other clients' requests. The
     /// interval doubles after each count.
     const COUNT_INTERVALS: (Duration, Duration) =
@@ -159,7 +149,7 @@ impl Throttle {
             limits,
             idle_latency: None,
             load: 0.0,
-            due: None,
+            budget: Budget::new(Instant::now()),
             latency: Duration::ZERO,
             bytes_since_probe: 0,
             count_due: limits.adaptive.then(Instant::now),
@@ -177,8 +167,8 @@ impl Throttle {
         }
     }
 
-    /// The target size of a reply with changed znodes. Only one request is sent per round trip, so
-    /// a distant or overloaded server gets larger batches. Otherwise the mirror would fall behind
+    /// The target size of a reply with changed znodes. Only one batch is in flight, so a
+    /// distant or overloaded server gets larger batches. Otherwise the mirror would fall behind
     /// with nearly all of its budget unused.
     pub(super) fn update_batch_bytes(&self) -> usize {
         /// The share of one round trip's byte budget that a batch may use.
@@ -192,14 +182,21 @@ impl Throttle {
         (allowed as usize).min(MAX_BYTES).max(limits.batch_bytes())
     }
 
-    /// When the next request may be sent; `None` if immediately.
-    pub(super) fn due(&self) -> Option<Instant> {
-        self.due
+    /// Returns `None` if the account may send a request now, or else when to ask again.
+    pub(super) fn due(&mut self, account: Account, now: Instant) -> Option<Instant> {
+        let burst = (Self::BURST_REQUESTS - 1.0) / self.limits.requests_per_second;
+        let burst = Duration::from_secs_f64(burst);
+        let credit = match account {
+            Account::Mirror => burst.max(Self::MIRROR_CREDIT),
+            Account::LargeZnodes | Account::Users => burst,
+        };
+        self.budget.due(account, credit, now)
     }
 
     /// Whether to send a probe before the next read.
     pub(super) fn needs_probe(&self) -> bool {
         self.limits().adaptive
+            && !self.budget.is_reading()
             && (self.idle_latency.is_none() || self.bytes_since_probe >= Self::BYTES_BETWEEN_PROBES)
     }
 
@@ -250,17 +247,23 @@ impl Throttle {
         self.is_only_client = false;
     }
 
-    /// Records an answer, and computes when the next request may be sent. `requests` is more than 1
-    /// if the batch was sent as separate reads.
+    pub(super) fn record_request(&mut self, account: Account, now: Instant) {
+        self.budget.begin_read(account, now);
+    }
+
+    /// Charges an answer to its account. `requests` is more than 1 if the server has no multi-read.
     pub(super) fn record_answer(
         &mut self,
+        account: Account,
         sent: Instant,
         now: Instant,
         requests: usize,
         bytes: usize,
     ) {
         let latency = now.saturating_duration_since(sent);
-        self.latency = latency;
+        if account == Account::Mirror {
+            self.latency = latency;
+        }
         self.bytes_since_probe = self.bytes_since_probe.saturating_add(bytes);
 
         let ReadLimits {
@@ -280,11 +283,8 @@ impl Throttle {
             spacing -= gain.max(0.0) * (1.0 - self.load);
         }
 
-        // Time that was not used counts as credit, but only for a burst of a few requests.
-        let earliest = sent.checked_sub(Duration::from_secs_f64(
-            interval * (Self::BURST_REQUESTS - 1.0),
-        ));
-        self.due = Some(self.due.max(earliest).unwrap_or(sent) + Duration::from_secs_f64(spacing));
+        self.budget
+            .end_read(account, Duration::from_secs_f64(spacing), now);
     }
 }
 
@@ -324,15 +324,18 @@ mod tests {
             let start = self.now;
             let mut read = 0;
             while self.now < start + span {
-                self.now = throttle.due().map_or(self.now, |due| due.max(self.now));
+                while let Some(due) = throttle.due(Account::Users, self.now) {
+                    self.now = due;
+                }
                 if throttle.needs_probe() {
                     let latency = self.answer(0, &queue);
                     throttle.record_probe(latency);
                 }
 
                 let sent = self.now;
+                throttle.record_request(Account::Users, sent);
                 self.answer(BATCH_BYTES, &queue);
-                throttle.record_answer(sent, self.now, 1, BATCH_BYTES);
+                throttle.record_answer(Account::Users, sent, self.now, 1, BATCH_BYTES);
                 read += BATCH_BYTES;
             }
 
@@ -426,7 +429,7 @@ mod tests {
         let mut throttle = Throttle::new(LIMITS);
         let mut is_unlimited_after = |millis, count| {
             throttle.record_count(start + Duration::from_millis(millis), count);
-            throttle.limits().permits() == 1
+            throttle.limits().requests_per_second.is_infinite()
         };
 
         assert!(
@@ -466,7 +469,7 @@ mod tests {
         let rate = server.read(&mut throttle, SECOND, idle);
         assert!(rate > 6.0, "{rate}");
         throttle.is_only_client = false;
-        assert!(throttle.needs_probe() && throttle.due().is_none_or(|due| due <= server.now));
+        assert!(throttle.needs_probe() && throttle.due(Account::Users, server.now).is_none());
     }
 
     #[test]
@@ -491,7 +494,13 @@ mod tests {
         let sent = Instant::now();
         let mut throttle = Throttle::new(LIMITS);
         for (millis, bytes) in [(20, 83_886), (5_000, 131_072), (2, 33_554)] {
-            throttle.record_answer(sent, sent + Duration::from_millis(millis), 1, 200);
+            throttle.record_answer(
+                Account::Mirror,
+                sent,
+                sent + Duration::from_millis(millis),
+                1,
+                200,
+            );
             assert_eq!(throttle.update_batch_bytes(), bytes, "{millis} ms");
         }
     }
@@ -502,8 +511,14 @@ mod tests {
         let mut throttle = Throttle::new(LIMITS);
         throttle.record_probe(Duration::from_micros(200));
         for _ in 0..100 {
-            assert!(throttle.due().is_none_or(|due| due <= now) && !throttle.needs_probe());
-            throttle.record_answer(now, now + Duration::from_micros(300), 1, 200);
+            assert!(throttle.due(Account::Mirror, now).is_none() && !throttle.needs_probe());
+            throttle.record_answer(
+                Account::Mirror,
+                now,
+                now + Duration::from_micros(300),
+                1,
+                200,
+            );
             now += Duration::from_millis(3);
         }
     }

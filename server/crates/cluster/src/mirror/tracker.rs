@@ -105,7 +105,8 @@ impl Tracker {
         events: Vec<ZnodeEvent>,
         now: Instant,
     ) -> Result<(), Error> {
-        self.parts.note_events(events, &self.setup, now);
+        self.parts
+            .note_events(events, &self.setup, &Tree::default(), now);
         self.parts.backlog.dirty.check_size()
     }
 
@@ -169,7 +170,7 @@ impl Parts {
                 {
                     self.updates.hurry(step);
                 }
-                self.note_events(events, step.setup, step.now);
+                self.note_events(events, step.setup, &step.tree, step.now);
             }
             Input::ChildWatchFired(directory) => self.backlog.note_fired_watch(directory, step),
             Input::Reply(lane, reply, progress) => {
@@ -207,10 +208,10 @@ impl Parts {
         Ok(())
     }
 
-    fn note_events(&mut self, events: Vec<ZnodeEvent>, setup: &Setup, now: Instant) {
+    fn note_events(&mut self, events: Vec<ZnodeEvent>, setup: &Setup, tree: &Tree, now: Instant) {
         for event in events {
             self.search.note_event(&event, setup);
-            self.backlog.note_event(event, setup, now);
+            self.backlog.note_event(event, setup, tree, now);
         }
     }
 

@@ -15,7 +15,7 @@ use zooscope_host::secret::Secret;
 use zooscope_protocol::ZnodePath;
 
 use super::route::{Route, SocksProxy};
-use super::{KerberosLogin, Server, TrafficCounter};
+use super::{KerberosLogin, ReplySizes, Server, TrafficCounter};
 
 /// Everything that is needed to open a session.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,8 +24,10 @@ pub struct ConnectOptions {
     /// The certificates for TLS, which are required if the servers use TLS.
     pub tls: Option<TlsOptions>,
     pub credentials: Option<Credentials>,
-    /// The maximum size of a reply. A longer reply closes the connection.
+    /// The maximum size of a reply. A read with a longer one fails with
+    /// [`Error::ReplyTooLong`](super::Error::ReplyTooLong).
     pub max_reply_bytes: usize,
+    pub reply_sizes: ReplySizes,
     /// Counts the traffic of all connections that are opened with these options or their clones.
     pub traffic: TrafficCounter,
 }

@@ -33,6 +33,13 @@ pub enum Error {
         "the request would have {0} bytes, and the console sends at most 1 MiB, or 512 KiB to servers before ZooKeeper 3.6"
     )]
     TooLarge(usize),
+    /// The relay has discarded the reply to a read, because it exceeds
+    /// [`max_reply_bytes`](super::ConnectOptions::max_reply_bytes).
+    #[error(
+        "the data or the listing of a znode is longer than the console accepts; raise `reply_mib`, or leave out the subtree that the \
+         console's log names"
+    )]
+    ReplyTooLong,
     #[error("the request has an invalid argument: {0}")]
     BadArguments(&'static str),
     #[error("the request has an invalid callback")]
@@ -132,6 +139,10 @@ pub enum Reaction {
 }
 
 impl Error {
+    /// The error code with which the relay replaces a reply that is too long. ZooKeeper has no such
+    /// code.
+    pub(super) const REPLY_TOO_LONG_CODE: i32 = -30_000;
+
     /// Whether the session is still usable, and whether another attempt can succeed.
     pub fn reaction(&self) -> Reaction {
         match self {
@@ -146,6 +157,7 @@ impl Error {
             | Self::NoWatcher
             | Self::QuotaExceeded
             | Self::TooLarge(_)
+            | Self::ReplyTooLong
             | Self::BadArguments(_)
             | Self::InvalidCallback
             | Self::Api
@@ -205,7 +217,7 @@ impl Error {
                 Self::InvalidAcl => RefusalCode::BadRequest,
                 Self::NotEmpty => RefusalCode::NotEmpty,
                 Self::QuotaExceeded => RefusalCode::QuotaExceeded,
-                Self::TooLarge(_) => RefusalCode::DataTooLarge,
+                Self::TooLarge(_) | Self::ReplyTooLong => RefusalCode::DataTooLarge,
                 _ => RefusalCode::NotAllowed,
             },
         }
@@ -236,6 +248,7 @@ impl Error {
             -100 => Self::Api,
             -113 => Self::InvalidCallback,
             -120 => Self::EphemeralOnLocalSession,
+            Self::REPLY_TOO_LONG_CODE => Self::ReplyTooLong,
             code => Self::UnknownCode(code),
         }
     }

@@ -9,8 +9,9 @@
 //! - On a busy ensemble, it forwards watch events in bunches, to save processor time.
 //! - It closes all sessions when the process exits.
 //!
-//! The client connects to the relay on a loopback port. If a server exceeds a limit, the relay
-//! closes the connection, which leads to a new session.
+//! The client connects to the relay on a loopback port. A read whose reply is too long gets an
+//! error instead. If a server exceeds a limit in any other way, the relay closes the connection,
+//! which leads to a new session.
 
 mod closing;
 mod fields;
@@ -32,7 +33,7 @@ use futures::FutureExt as _;
 use parking_lot::Mutex;
 use tokio::io::{
     AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader,
-    BufWriter, Take, copy_buf,
+    BufWriter, Take, copy_buf, sink,
 };
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
@@ -45,6 +46,7 @@ use zooscope_protocol::cluster::connection_test::ConnectCause;
 
 pub use self::closing::close_all_sessions;
 use self::closing::{CONNECTIONS, EXITING, close_session};
+use self::fields::{GET_DATA, MULTI_READ};
 use self::handshake::ConnectFailure;
 use self::pace::EventPace;
 pub(super) use self::pass::Pass;
@@ -422,12 +424,18 @@ impl Upstream {
             let announced = i32::from_be_bytes(length_prefix);
             let length = usize::try_from(announced)
                 .ok()
-                .filter(|length| (HEADER_BYTES..=self.max_reply_bytes).contains(length));
+                .filter(|length| *length >= HEADER_BYTES);
             let length = length.ok_or(RelayError::InvalidReplyLength(announced))?;
             let mut xid = [0; 4];
             let mut zxid = [0; 8];
             server.read_exact(&mut xid).await?;
             server.read_exact(&mut zxid).await?;
+
+            let read = reads.take(i32::from_be_bytes(xid));
+            let is_too_long = length > self.max_reply_bytes;
+            if is_too_long && read.is_none() {
+                return Err(RelayError::InvalidReplyLength(announced));
+            }
 
             // In an event, the header is followed by an error code and the event type.
             let mut event_start = [0; 8];
@@ -458,16 +466,25 @@ impl Upstream {
                 unanswered.send_modify(|count| *count = count.saturating_sub(1));
             }
 
+            let rest = (length - HEADER_BYTES - event_start.len()) as u64;
+            let mut body = (&mut server).take(rest);
+            if is_too_long {
+                copy_buf(&mut body, &mut sink()).await?;
+                let code = Error::REPLY_TOO_LONG_CODE.to_be_bytes();
+                write_frame(&mut client, &[&xid[..], &zxid, &code].concat()).await?;
+                continue;
+            }
+
             client.write_all(&length_prefix).await?;
             client.write_all(&xid).await?;
             client.write_all(&zxid).await?;
             client.write_all(event_start).await?;
 
-            let rest = (length - HEADER_BYTES - event_start.len()) as u64;
-            let mut body = (&mut server).take(rest);
-            let copied = match reads.take(i32::from_be_bytes(xid)) {
-                Some(operation) => forward_data(operation, &mut body, &mut client).await?,
-                None => copy_buf(&mut body, &mut client).await?,
+            let copied = match read {
+                Some(operation @ (GET_DATA | MULTI_READ)) => {
+                    forward_data(operation, &mut body, &mut client).await?
+                }
+                _ => copy_buf(&mut body, &mut client).await?,
             };
             if copied < rest {
                 client.flush().await?;

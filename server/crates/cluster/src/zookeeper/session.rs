@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use futures::future::try_join_all;
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::future::{try_join, try_join_all};
 use tokio::time::timeout;
 use zookeeper_client as zk;
 use zooscope_model::RequestLimit;
@@ -17,7 +16,10 @@ use super::connect::{ConnectOptions, Credentials};
 use super::limit::request_limit;
 use super::relay::{NULL_DATA, Pass, Relay, RelayState};
 use super::srvr::{ask, count_requests, count_znodes, identify};
-use super::{Error, Reaction, Server, ServerKind, ServerSoftware, Write};
+use super::{
+    Error, Reaction, Read, ReadResult, Server, ServerKind, ServerSoftware, Splitter, Write,
+    ZnodeSizes,
+};
 
 /// The time limit for each request. `zookeeper_client` would wait for ever on a server that accepts
 /// requests and never answers.
@@ -25,14 +27,6 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a writable session retries one throttled request.
 const THROTTLE_TIMEOUT: Duration = Duration::from_secs(5);
 const THROTTLE_PAUSE: Duration = Duration::from_millis(100);
-/// The maximum total size of the paths in one multi-read. A multi-read with a single path may
-/// exceed it.
-const MAX_READ_REQUEST_BYTES: usize = 256 * 1024;
-const MAX_MULTI_READS: usize = 1_000;
-/// How many separate reads are sent at once to a server that has no multi-read.
-const MAX_PIPELINED_READS: usize = 100;
-/// How many batches of reads are sent before the first is answered.
-const MAX_BATCHES_IN_FLIGHT: usize = 2;
 
 /// The bits of ZooKeeper's permissions.
 const PERMISSIONS: [(zk::Permission, u32); 5] = [
@@ -62,6 +56,7 @@ pub struct SessionHandle {
     purpose: Purpose,
     options: Arc<ConnectOptions>,
     software: Arc<ServerSoftware>,
+    splitter: Arc<Splitter>,
     /// A watcher that has seen the state of the first connection, so its next change is the end of
     /// that connection.
     first_state: zk::StateWatcher,
@@ -135,38 +130,6 @@ pub(crate) struct Listing {
     /// The names of the children, in no particular order.
     pub(crate) names: Vec<String>,
     pub(crate) stat: Stat,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Read {
-    /// Reads the data and the stat.
-    Data(ZnodePath),
-    /// Reads only the stat. A multi-read has no such operation, so there the data is returned too.
-    Stat(ZnodePath),
-    Children(ZnodePath),
-}
-
-impl Read {
-    pub(crate) fn path(&self) -> &ZnodePath {
-        let (Self::Data(path) | Self::Stat(path) | Self::Children(path)) = self;
-        path
-    }
-
-    pub(crate) fn into_path(self) -> ZnodePath {
-        let (Self::Data(path) | Self::Stat(path) | Self::Children(path)) = self;
-        path
-    }
-}
-
-#[derive(Debug, Clone)]
-pub(crate) enum ReadResult {
-    /// The data and the stat. The data is `None` for `null`.
-    Data(Option<Vec<u8>>, Stat),
-    Stat(Stat),
-    /// The names in no particular order.
-    Children(Vec<String>),
-    /// Only this read of the batch failed.
-    Failed(Error),
 }
 
 /// Why a transaction failed. For `Failed`, [`Error::is_refusal`] tells whether the transaction
@@ -314,6 +277,7 @@ impl SessionHandle {
             purpose,
             options: Arc::new(options.clone()),
             software,
+            splitter: Arc::new(Splitter::new(options)),
             first_state,
             relay: Arc::new(relay),
         })
@@ -403,9 +367,8 @@ impl SessionHandle {
         &self.software
     }
 
-    /// Whether [`Self::read`] needs only one request.
-    pub(crate) fn has_multi_read(&self) -> bool {
-        self.software.kind == ServerKind::Current
+    pub(crate) fn splitter(&self) -> &Splitter {
+        &self.splitter
     }
 
     /// Returns the highest zxid in any reply of the server so far.
@@ -472,30 +435,53 @@ impl SessionHandle {
         Ok((Listing { names, stat }, watch))
     }
 
-    /// Reads a batch: in one request if the server can, else in pipelined ones. The results are in
-    /// the order of the reads.
-    pub(crate) async fn read(&self, reads: &[Read]) -> Result<Vec<ReadResult>, Error> {
-        if !self.has_multi_read() {
-            return try_join_all(reads.iter().map(|read| self.read_one(read))).await;
+    /// Sends one part of a batch, which must come from [`Self::splitter`]. The results are in the
+    /// order of the reads.
+    ///
+    /// The reads share a multi-read as far as the server allows, and the others are pipelined
+    /// behind it.
+    pub(crate) async fn read_part(&self, reads: &[Read]) -> Result<Vec<ReadResult>, Error> {
+        let has_multi_read = self.software.kind == ServerKind::Current;
+        let is_shared = |read: &&Read| has_multi_read && !matches!(read, Read::Stat(_));
+        let (shared, single): (Vec<_>, Vec<_>) = reads.iter().partition(is_shared);
+
+        let singles = try_join_all(single.into_iter().map(|read| self.read_one(read)));
+        let (shared, single) = try_join(self.multi_read(&shared), singles).await?;
+        if single.is_empty() {
+            return Ok(shared);
         }
 
-        let multi_read = || async {
+        let (mut shared, mut single) = (shared.into_iter(), single.into_iter());
+        let results = reads.iter().filter_map(|read| match is_shared(&read) {
+            true => shared.next(),
+            false => single.next(),
+        });
+        Ok(results.collect())
+    }
+
+    /// Even a single read is first tried as a multi-read, because ZooKeeper would keep the reply to
+    /// a plain one in its response cache.
+    async fn multi_read(&self, reads: &[&Read]) -> Result<Vec<ReadResult>, Error> {
+        if reads.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        let send = || async {
             let mut reader = self.client.new_multi_reader();
             for read in reads {
                 match read {
                     Read::Data(path) | Read::Stat(path) => reader.add_get_data(path.as_str())?,
-                    Read::Children(path) => reader.add_get_children(path.as_str())?,
+                    Read::Children(path, _) => reader.add_get_children(path.as_str())?,
                 }
             }
             reader.commit().await
         };
 
-        Ok(self
-            .request(multi_read)
-            .await?
-            .into_iter()
-            .map(to_read_result)
-            .collect())
+        match (self.request(send).await, reads) {
+            // The server's limit for the reply of a multi-read does not apply to a plain read.
+            (Err(Error::BadArguments(_)), [read]) => Ok(vec![self.read_one(read).await?]),
+            (results, _) => Ok(results?.into_iter().map(to_read_result).collect()),
+        }
     }
 
     async fn read_one(&self, read: &Read) -> Result<ReadResult, Error> {
@@ -508,7 +494,7 @@ impl SessionHandle {
                 .stat(path)
                 .await
                 .and_then(|stat| stat.map(ReadResult::Stat).ok_or(Error::NoNode)),
-            Read::Children(path) => self.children(path).await.map(ReadResult::Children),
+            Read::Children(path, _) => self.children(path).await.map(ReadResult::Children),
         };
 
         match result {
@@ -551,61 +537,28 @@ impl SessionHandle {
         Ok(received_data(data, &stat))
     }
 
-    /// Reads the data of many znodes in few requests, and returns the results in the order of the
-    /// paths. The total size of the data should stay well below
-    /// [`ConnectOptions::max_reply_bytes`], because one reply may contain all of it.
+    /// Reads the data of many znodes, and returns the results in the order of the paths. Each
+    /// reply is bounded, but the results of all are kept in memory.
     ///
     /// # Errors
-    /// Fails only with an error of the session or the connection. [`Error::NoNode`] and
-    /// [`Error::NoAuth`] are returned in the result for each path.
+    /// Fails with an error of the session or the connection, or with [`Error::ReplyTooLong`].
+    /// [`Error::NoNode`] and [`Error::NoAuth`] are returned in the result for each path.
     pub async fn read_all(
         &self,
         paths: &[ZnodePath],
     ) -> Result<Vec<Result<(Option<Vec<u8>>, Stat), Error>>, Error> {
-        let batches = self.read_batches(paths);
-        let requests: Vec<_> = batches.iter().map(|batch| self.read(batch)).collect();
-        let replies: Vec<_> = stream::iter(requests)
-            .buffered(MAX_BATCHES_IN_FLIGHT)
-            .try_collect()
-            .await?;
+        let reads: Vec<_> = paths.iter().cloned().map(Read::Data).collect();
+        let mut batch = self.splitter.split(&reads, ZnodeSizes::Unknown);
+        while !batch.is_complete() {
+            batch.read_more(|part| self.read_part(part)).await?;
+        }
 
-        let to_data = |result| match result {
+        let results = batch.results.into_iter().map(|result| match result {
             ReadResult::Data(data, stat) => Ok((data, stat)),
             ReadResult::Failed(error) => Err(error),
             ReadResult::Stat(_) | ReadResult::Children(_) => Err(Error::Unsupported),
-        };
-        let results: Vec<_> = replies.into_iter().flatten().map(to_data).collect();
-        if results.len() != paths.len() {
-            return Err(Error::InvalidReply("it lacks results".to_owned()));
-        }
-        Ok(results)
-    }
-
-    fn read_batches(&self, paths: &[ZnodePath]) -> Vec<Vec<Read>> {
-        let limit = self.limit();
-        let max_reads = if self.has_multi_read() {
-            MAX_MULTI_READS
-        } else {
-            MAX_PIPELINED_READS
-        };
-
-        let mut batches: Vec<Vec<Read>> = Vec::new();
-        let mut bytes = 0;
-        for path in paths {
-            let read = Read::Data(path.clone());
-            bytes += limit.path_bytes(path);
-            match batches.last_mut() {
-                Some(batch) if batch.len() < max_reads && bytes <= MAX_READ_REQUEST_BYTES => {
-                    batch.push(read);
-                }
-                _ => {
-                    bytes = limit.path_bytes(path);
-                    batches.push(vec![read]);
-                }
-            }
-        }
-
-        batches
+        });
+        Ok(results.collect())
     }
 
     /// Returns the size limit for requests, which depends on the server's version and on the

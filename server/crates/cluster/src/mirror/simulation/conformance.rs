@@ -14,7 +14,8 @@ use super::server::{Notification, Server, Transaction, Write};
 use crate::mirror::session::{ChildWatch, Events, Session};
 use crate::options::Options;
 use crate::zookeeper::{
-    self as real, ConnectString, Read, ReadResult, SessionHandle, WatchEvent, ZnodeEvent,
+    self as real, ChildCount, ConnectString, Read, ReadResult, SessionHandle, WatchEvent,
+    ZnodeEvent,
 };
 
 const STEPS: usize = 150;
@@ -158,10 +159,20 @@ impl Comparison {
             .into_iter()
             .chain([path("/missing")]);
         let reads: Vec<_> = paths
-            .flat_map(|path| [Read::Data(path.clone()), Read::Children(path)])
+            .flat_map(|path| {
+                let count = ChildCount::of(&Stat::default());
+                [
+                    Read::Data(path.clone()),
+                    Read::Stat(path.clone()),
+                    Read::Children(path, count),
+                ]
+            })
             .collect();
 
-        for (read, result) in reads.iter().zip(self.session.read(&reads).await.unwrap()) {
+        for (read, result) in reads
+            .iter()
+            .zip(self.session.read_part(&reads).await.unwrap())
+        {
             assert_eq!(
                 describe(result),
                 describe(self.simulated.read(read)),
@@ -200,6 +211,7 @@ fn real_write(write: &Write) -> real::Write {
         },
         Write::Delete(path) => real::Write::Delete(path, -1),
         Write::SetData(path, value) => real::Write::Data(path, -1, Some(vec![value])),
+        Write::SetLength(..) => unreachable!("the simulated server does not store such data"),
     }
 }
 

@@ -15,14 +15,17 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use zooscope_protocol::{SessionId, Stat, ZnodePath, Zxid};
 
-use super::properties::History;
+use super::properties::{History, Violation};
 use super::schedule::{Setting, Version};
 use super::server::{Notification, Server, Transaction};
 use crate::mirror::session::{Answer, ChildWatch, Connector, Events, Session};
+use crate::options::Options;
 use crate::zookeeper::{
-    ConnectionState, Error, Listing, Progress, Read, ReadResult, ServerKind, ServerSoftware,
-    SessionHandle, WatchEvent, ZnodeEvent,
+    ConnectOptions, ConnectionState, Error, Listing, Progress, Read, ReadResult, ServerKind,
+    ServerSoftware, SessionHandle, Splitter, WatchEvent, ZnodeEvent,
 };
+
+const MIB: usize = 1024 * 1024;
 
 type Message = Box<dyn FnOnce(&mut State) + Send>;
 
@@ -36,6 +39,13 @@ pub(super) struct State {
     pub(super) history: History,
     /// The transactions and the requests, in the server's order.
     pub(super) trace: Vec<(Duration, Step)>,
+    /// The first reply that was too large.
+    pub(super) overload: Option<Violation>,
+    /// The server's `multiRead.maxOps`.
+    pub(super) max_multi_reads: usize,
+    pub(super) refusals: usize,
+    pub(super) sessions: usize,
+    access: ConnectOptions,
     started: Instant,
     random: Rng,
     connection: Connection,
@@ -45,7 +55,8 @@ pub(super) struct State {
 #[expect(dead_code, reason = "some fields are only printed")]
 pub(super) enum Step {
     Commit(Zxid, Transaction),
-    Read(Vec<Read>),
+    /// The paths of one request, and the size of its reply.
+    Read(Vec<ZnodePath>, usize),
     List(ZnodePath),
     Cut,
 }
@@ -56,6 +67,8 @@ struct Connection {
     closed: CancellationToken,
     progress: Progress,
     event_count: u64,
+    /// The size of the replies that the server has built, and that have not arrived yet.
+    bytes_in_flight: usize,
     events: Option<mpsc::UnboundedSender<WatchEvent>>,
     child_watches: BTreeMap<ZnodePath, Vec<oneshot::Sender<()>>>,
 }
@@ -71,6 +84,7 @@ enum Wire {
 struct SimulatedSession {
     state: Arc<Mutex<State>>,
     software: ServerSoftware,
+    splitter: Splitter,
     closed: CancellationToken,
 }
 
@@ -81,6 +95,11 @@ impl Network {
             server: Server::new(setting.version != Version::Old),
             history: History::default(),
             trace: Vec::new(),
+            overload: None,
+            max_multi_reads: 1_000,
+            refusals: 0,
+            sessions: 0,
+            access: Options::for_tests().access,
             started: Instant::now(),
             random,
             connection: Connection::default(),
@@ -109,6 +128,7 @@ impl Connector for Network {
         let mut state = self.0.lock();
         std::mem::take(&mut state.connection).closed.cancel();
         state.server.child_watches.clear();
+        state.sessions += 1;
         let closed = state.connection.closed.clone();
 
         for wire in [Wire::Uplink, Wire::Downlink, Wire::EventQueue] {
@@ -127,6 +147,7 @@ impl Connector for Network {
                 kind,
                 ..ServerSoftware::default()
             },
+            splitter: Splitter::new(&state.access),
             closed,
         };
         Box::pin(async { Ok(Arc::new(session) as _) })
@@ -197,10 +218,46 @@ impl State {
         }
     }
 
-    fn read(&mut self, reads: Vec<Read>) -> Vec<ReadResult> {
-        let results = reads.iter().map(|read| self.server.read(read)).collect();
-        self.log(Step::Read(reads));
-        results
+    fn read(&mut self, reads: Vec<Read>) -> Result<Vec<ReadResult>, Error> {
+        if reads.len() > self.max_multi_reads {
+            self.refusals += 1;
+            return Err(Error::BadArguments("too many reads"));
+        }
+
+        let results: Vec<_> = reads.iter().map(|read| self.server.read(read)).collect();
+        let bytes = results.iter().map(ReadResult::reply_bytes).sum();
+        let paths = reads.into_iter().map(Read::into_path);
+        self.log(Step::Read(paths.collect(), bytes));
+        if bytes > self.access.max_reply_bytes {
+            return Err(Error::ReplyTooLong);
+        }
+
+        self.connection.bytes_in_flight += bytes;
+        self.send(Wire::Downlink, move |state| {
+            state.connection.bytes_in_flight -= bytes;
+        });
+        self.check_reply(&results, bytes);
+        Ok(results)
+    }
+
+    /// Each name may be as long as the data of a znode, so a listing counts with all its names.
+    fn check_reply(&mut self, results: &[ReadResult], bytes: usize) {
+        let names = results.iter().map(|result| match result {
+            ReadResult::Children(names) => names.len(),
+            _ => 0,
+        });
+        let names = names.sum();
+
+        let violation = if results.len() > 1 && bytes > 32 * MIB {
+            Violation::LargeReply(results.len(), bytes)
+        } else if results.len() > 1 && names > 32 {
+            Violation::ManyNames(names)
+        } else if self.connection.bytes_in_flight > 128 * MIB {
+            Violation::ManyBytesInFlight(self.connection.bytes_in_flight)
+        } else {
+            return;
+        };
+        self.overload.get_or_insert(violation);
     }
 
     fn watch_children(&mut self, path: ZnodePath) -> ChildWatch {
@@ -252,6 +309,10 @@ impl Session for SimulatedSession {
 
     fn software(&self) -> &ServerSoftware {
         &self.software
+    }
+
+    fn splitter(&self) -> &Splitter {
+        &self.splitter
     }
 
     fn connection_state(&self) -> ConnectionState {
@@ -307,22 +368,25 @@ impl Session for SimulatedSession {
 
     fn data<'a>(&'a self, path: &'a ZnodePath) -> Answer<'a, (Option<Vec<u8>>, Stat)> {
         let path = path.clone();
-        self.request(move |state| {
-            let node = state.server.readable(&path)?;
-            Ok((Some(node.data.clone()), node.stat))
-        })
+        self.request(
+            move |state| match state.read(vec![Read::Data(path)])?.pop() {
+                Some(ReadResult::Data(data, stat)) => Ok((data, stat)),
+                Some(ReadResult::Failed(error)) => Err(error),
+                other => unreachable!("{other:?}"),
+            },
+        )
     }
 
-    /// Executes a batch of reads, and sometimes splits it even if it is small. The mirror splits
-    /// large batches itself, so it must not rely on a multi-read being atomic.
-    fn read<'a>(&'a self, reads: &'a [Read]) -> Answer<'a, Vec<ReadResult>> {
+    /// Executes a part of a batch, and sometimes splits it further. The mirror splits large batches
+    /// itself, so it must not rely on a multi-read being atomic.
+    fn read_part<'a>(&'a self, reads: &'a [Read]) -> Answer<'a, Vec<ReadResult>> {
         let is_split = self.software.kind == ServerKind::Old
             || reads.len() < 10 && self.state.lock().random.u8(..4) == 0;
         let parts = reads
             .chunks(if is_split { 1 } else { usize::MAX })
             .map(<[Read]>::to_vec);
 
-        let requests = parts.map(|part| self.request(|state| Ok(state.read(part))));
+        let requests = parts.map(|part| self.request(|state| state.read(part)));
         try_join_all(requests)
             .map_ok(|parts| parts.concat())
             .boxed()

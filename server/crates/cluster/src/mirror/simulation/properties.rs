@@ -30,6 +30,12 @@ pub(super) enum Violation {
     MissingMember(ZnodePath, Duration),
     #[error("lost write: after a refresh, {0} is older than that refresh")]
     LostWrite(ZnodePath),
+    #[error("large reply: {0} reads have a reply of {1} bytes")]
+    LargeReply(usize, usize),
+    #[error("large reply: listings with {0} names share a reply")]
+    ManyNames(usize),
+    #[error("large replies: {0} bytes are in flight")]
+    ManyBytesInFlight(usize),
 }
 
 impl History {

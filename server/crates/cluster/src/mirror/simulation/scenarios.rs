@@ -22,22 +22,10 @@ impl Simulation {
         simulation
     }
 
-    fn commit(&self, writes: impl IntoIterator<Item = Write>) {
-        self.network
-            .commit(Transaction::Multi(writes.into_iter().collect()));
-    }
-
-    async fn shows_within(&self, path: &ZnodePath, limit: Duration) -> bool {
-        let revision = self
-            .mirror
-            .wait_for(limit, |revision| revision.tree.get(path).is_some());
-        revision.await.tree.get(path).is_some()
-    }
-
     /// The number of znodes that were read or listed since the last call.
     fn take_read_count(&self) -> usize {
         let count = |(_, step)| match step {
-            Step::Read(reads) => reads.len(),
+            Step::Read(reads, _) => reads.len(),
             Step::List(_) => 1,
             Step::Commit(..) | Step::Cut => 0,
         };
@@ -93,14 +81,13 @@ async fn age_is_true_while_each_request_takes_half_a_second() {
     }
 }
 
-/// This needs larger batches than usual. Usual batches hold at most 381 znodes, which would allow
-/// only about 1,900 a second.
+/// A round trip of 40 ms carries at most 124 znodes.
 #[tokio::test(start_paused = true)]
-async fn slow_server_is_followed_through_2500_new_znodes_a_second() {
-    const PER_STEP: usize = 500;
+async fn distant_server_is_followed_through_2000_new_znodes_a_second() {
+    const PER_STEP: usize = 400;
 
     let simulation = Simulation::start_settled(Setting {
-        delay_ms: (100, 100),
+        delay_ms: (20, 20),
         ..Setting::PLAIN
     })
     .await;

@@ -27,6 +27,9 @@ pub(super) struct Setting {
     pub(super) delay_ms: (u64, u64),
     /// Whether the relay bunches events, as for a busy ensemble.
     pub(super) has_bunches: bool,
+    pub(super) is_rate_adaptive: bool,
+    /// Whether clients write data of up to 1 MB.
+    pub(super) has_large_data: bool,
     pub(super) max_pause_ms: u64,
     pub(super) private_percent: u8,
     pub(super) busy_locks: usize,
@@ -78,6 +81,8 @@ impl Setting {
         version: Version::Current,
         delay_ms: (1, 1),
         has_bunches: false,
+        is_rate_adaptive: true,
+        has_large_data: false,
         max_pause_ms: 100,
         private_percent: 30,
         busy_locks: 2,
@@ -113,6 +118,8 @@ impl Schedule {
             version,
             delay_ms,
             has_bunches: random.u8(..4) == 0,
+            is_rate_adaptive: random.u8(..4) > 0,
+            has_large_data: random.u8(..3) == 0,
             max_pause_ms: random.choice([5, 50, 500]).unwrap(),
             private_percent: random.choice([0, 20, 50]).unwrap(),
             busy_locks: if is_crowded { 12 } else { random.usize(1..=2) },
@@ -147,6 +154,13 @@ impl Schedule {
             .filter(|(_, node)| node.is_private && node.stat.owner().is_none());
         if let Some((path, _)) = private.next().filter(|_| self.random.u8(..3) == 0) {
             return vec![set_acl(path, false)];
+        }
+
+        if self.setting.has_large_data && self.random.u8(..5) == 0 {
+            let paths = [server.subtree(&lock), vec![znode]].concat();
+            let path = self.random.choice(paths).unwrap();
+            let write = Write::SetLength(path, self.random.i32(0..=1_000_000));
+            return vec![Transaction::Multi(vec![write])];
         }
 
         let writes = match self.random.u8(..20) {

@@ -26,6 +26,9 @@ pub(super) enum Write {
     },
     Delete(ZnodePath),
     SetData(ZnodePath, u8),
+    /// Writes data of this length. Only the stat has the length, so that the test needs no memory
+    /// for it.
+    SetLength(ZnodePath, i32),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -132,21 +135,24 @@ impl Server {
                 self.fire_child_watch(path, node.is_private);
                 self.toggle_child(path)
             }
-            Write::SetData(path, value) => {
-                let node = self.nodes.get_mut(path)?;
-                node.data = vec![*value];
-                node.stat.data_length = 1;
-                node.stat.mzxid = zxid;
-                node.stat.version += 1;
-
-                let is_private = node.is_private;
-                self.notify(
-                    is_private,
-                    Notification::Event(EventKind::DataChanged, path.clone()),
-                );
-                Some(())
-            }
+            Write::SetData(path, value) => self.set_data(path, *value, 1),
+            Write::SetLength(path, length) => self.set_data(path, 0, *length),
         }
+    }
+
+    fn set_data(&mut self, path: &ZnodePath, value: u8, length: i32) -> Option<()> {
+        let node = self.nodes.get_mut(path)?;
+        node.data = vec![value];
+        node.stat.data_length = length;
+        node.stat.mzxid = self.zxid;
+        node.stat.version += 1;
+
+        let is_private = node.is_private;
+        self.notify(
+            is_private,
+            Notification::Event(EventKind::DataChanged, path.clone()),
+        );
+        Some(())
     }
 
     fn toggle_child(&mut self, child: &ZnodePath) -> Option<()> {
@@ -199,7 +205,7 @@ impl Server {
             Read::Data(path) => self
                 .readable(path)
                 .map(|node| ReadResult::Data(Some(node.data.clone()), node.stat)),
-            Read::Children(path) => self
+            Read::Children(path, _) => self
                 .readable(path)
                 .map(|node| ReadResult::Children(node.names())),
             Read::Stat(path) => self

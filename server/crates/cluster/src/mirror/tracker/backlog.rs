@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use tokio::time::Instant;
-use zooscope_model::{Place, Znode};
+use zooscope_model::{Place, Tree, Znode};
 use zooscope_protocol::{EventKind, ZnodePath};
 
 use super::child_events::ChildEvents;
@@ -16,11 +16,17 @@ use super::dirty::DirtyPaths;
 use super::listings::Listings;
 use super::messages::{News, ScanGaps, Setup};
 use super::step::Step;
-use crate::zookeeper::ZnodeEvent;
+use crate::zookeeper::{ZnodeEvent, data_bytes};
+
+/// A znode with this much data takes 4 ms of the default read budget.
+const LARGE_ZNODE_BYTES: usize = 64 * 1024;
 
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     pub(super) dirty: DirtyPaths,
+    /// The large znodes that may have changed. They are read apart from `dirty`, so that no lock
+    /// waits for their data.
+    pub(super) large: DirtyPaths,
     pub(super) listings: Listings,
     /// When the oldest change that the running update handles was noticed.
     pub(super) updating_since: Option<Instant>,
@@ -47,20 +53,27 @@ impl Backlog {
         }
     }
 
-    pub(super) fn note_event(&mut self, event: ZnodeEvent, setup: &Setup, now: Instant) {
+    pub(super) fn note_event(
+        &mut self,
+        event: ZnodeEvent,
+        setup: &Setup,
+        tree: &Tree,
+        now: Instant,
+    ) {
         // A creation or a deletion also changes the stat of the parent directory.
         let directory = (event.kind != EventKind::DataChanged)
             .then(|| event.path.parent())
             .flatten();
 
         match setup.leave_out.place(&event.path) {
-            Place::Mirrored | Place::Top => {
-                if let Some(directory) = directory {
+            Place::Mirrored | Place::Top => match directory {
+                Some(directory) => {
                     self.child_events.record(directory.clone(), &event);
                     self.dirty.mark(directory, now);
+                    self.dirty.mark(event.path, now);
                 }
-                self.dirty.mark(event.path, now);
-            }
+                None => self.mark_by_size(event.path, tree, now),
+            },
             Place::Child => self.changed_tops.extend(directory),
             Place::Deeper => {}
         }
@@ -81,7 +94,15 @@ impl Backlog {
 
     pub(super) fn mark_all(&mut self, paths: impl IntoIterator<Item = ZnodePath>, step: &Step<'_>) {
         for path in paths.into_iter().filter(|path| step.setup.mirrors(path)) {
-            self.dirty.mark(path, step.now);
+            self.mark_by_size(path, &step.tree, step.now);
+        }
+    }
+
+    fn mark_by_size(&mut self, path: ZnodePath, tree: &Tree, now: Instant) {
+        let bytes = tree.get(&path).map_or(0, |znode| data_bytes(&znode.stat()));
+        match bytes {
+            ..LARGE_ZNODE_BYTES => self.dirty.mark(path, now),
+            _ => self.large.mark(path, now),
         }
     }
 
@@ -92,6 +113,7 @@ impl Backlog {
         let times = [
             self.updating_since,
             self.dirty.oldest(),
+            self.large.oldest(),
             self.listings.oldest(),
         ];
         times.into_iter().flatten().min()

@@ -7,55 +7,50 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use zooscope_model::{Tree, Znode};
+use tokio::time::Instant;
+use zooscope_model::Znode;
 use zooscope_protocol::ZnodePath;
 
 use super::messages::{Lane, Request};
 use super::step::Step;
-use crate::mirror::batch::{Batch, BatchSizer, answer_bytes};
-use crate::zookeeper::{Error, Read, ReadResult};
-
-/// The largest data of a leaf that is read just to get its stat. A multi-read cannot return a stat
-/// alone, so a leaf with more data is listed instead, which is cheaper.
-const MAX_DATA_BYTES: i32 = 256;
-
-/// The kinds of change that the check of a leaf must detect.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Detail {
-    /// Detects that the leaf has gained a child or has become unreadable. This is cheap, because
-    /// the listing of a leaf has only 13 bytes.
-    Children,
-    /// Detects a new ACL version too, unless the leaf's data is large.
-    Stat,
-    /// Detects any change, unless the leaf's data is too large to be kept in the tree. An export
-    /// reads such data itself.
-    Data,
-}
+use crate::mirror::batch::{Batch, BatchSizer};
+use crate::zookeeper::{ChildCount, Error, Read, ReadResult};
 
 /// A batch of checks that is being filled, and will be sent as one request.
 #[derive(Debug)]
 pub(super) struct Checks {
-    detail: Detail,
     batch: Batch,
     reads: Vec<Read>,
+    /// Set if leaves are only listed.
+    leaf_count: Option<ChildCount>,
 }
 
 impl Checks {
-    pub(super) fn new(detail: Detail, step: &Step<'_>) -> Self {
+    pub(super) fn new(step: &Step<'_>) -> Self {
         let limits = step.setup.limits;
         let batch =
             BatchSizer::new(limits, step.setup.has_multi_read).new_batch(limits.batch_bytes());
         Self {
-            detail,
             batch,
             reads: Vec::new(),
+            leaf_count: None,
         }
     }
 
-    /// Creates a batch that checks stats, and fills it with as many paths from the front of the
+    /// Checks leaves by their listing, which has only 13 bytes. That detects only that a leaf has
+    /// gained a child or has become unreadable. The caller must have evidence that the leaves had
+    /// no children at `counted_at`.
+    pub(super) fn list_leaves(&mut self, counted_at: Instant) {
+        self.leaf_count = Some(ChildCount {
+            children: 0,
+            at: counted_at,
+        });
+    }
+
+    /// Creates a batch, and fills it with as many paths from the front of the
     /// queue as fit.
     pub(super) fn take(paths: &mut VecDeque<ZnodePath>, step: &Step<'_>) -> Self {
-        let mut checks = Self::new(Detail::Stat, step);
+        let mut checks = Self::new(step);
         while paths
             .pop_front_if(|path| checks.try_add(path, step))
             .is_some()
@@ -70,15 +65,18 @@ impl Checks {
             return true;
         };
 
-        let read = self.cheapest_read(path.clone(), znode, step);
-        let data_bytes = match read {
-            Read::Data(_) => usize::try_from(znode.stat().data_length).unwrap_or_default(),
-            Read::Stat(_) | Read::Children(_) => 0,
+        let has_multi_read = step.setup.has_multi_read;
+        let is_leaf = znode.stat().num_children == 0 && !znode.is_left_out();
+        let read = match self.leaf_count {
+            Some(count) if is_leaf && has_multi_read => {
+                let fits = self.batch.try_add_children(count);
+                fits.then(|| Read::Children(path.clone(), count))
+            }
+            _ => self.batch.try_add_check(path, znode, has_multi_read),
         };
-
-        if !self.batch.try_add_stat(path, data_bytes) {
+        let Some(read) = read else {
             return false;
-        }
+        };
 
         // Old servers return a stat whatever the ACL says, so only the data shows that a znode has
         // become readable.
@@ -87,27 +85,6 @@ impl Checks {
         }
         self.reads.push(read);
         true
-    }
-
-    /// Chooses the read with the smallest reply that still detects the changes that `self.detail`
-    /// asks for. A multi-read can only get a znode's data with its stat, or the names of its
-    /// children.
-    fn cheapest_read(&self, path: ZnodePath, znode: &Znode, step: &Step<'_>) -> Read {
-        if !step.setup.has_multi_read {
-            return Read::Stat(path);
-        }
-
-        let is_leaf = znode.stat().num_children == 0 && !znode.is_left_out();
-        let needs_stat = match self.detail {
-            Detail::Children => false,
-            Detail::Stat => znode.stat().data_length <= MAX_DATA_BYTES,
-            Detail::Data => znode.stat().data_length as usize <= Tree::DATA_BYTES,
-        };
-        if is_leaf && !needs_stat && step.setup.has_recursive_watch {
-            Read::Children(path)
-        } else {
-            Read::Data(path)
-        }
     }
 
     /// Sends the batch unless it is empty, and returns the number of its reads.
@@ -151,10 +128,8 @@ pub(super) fn find_changed(
     } else {
         reads.len()
     };
-    let cost = step
-        .setup
-        .limits
-        .background_time(requests, answer_bytes(results));
+    let bytes = results.iter().map(ReadResult::reply_bytes).sum();
+    let cost = step.setup.limits.background_time(requests, bytes);
     step.connection.space(lane, cost);
 
     let differs = |(read, result): &(Read, &ReadResult)| {

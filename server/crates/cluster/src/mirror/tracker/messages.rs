@@ -9,6 +9,7 @@ use zooscope_model::{LeaveOut, Place, Record, Revision, SessionReport, Tree};
 use zooscope_protocol::fact::mirror_error::MirrorError;
 use zooscope_protocol::{ClusterStatus, ZnodePath, Zxid};
 
+use crate::mirror::budget::Account;
 use crate::mirror::throttle::ReadLimits;
 use crate::mirror::tree_memory::NoRoom;
 use crate::zookeeper::{Error, Listing, Progress, Read, ReadResult, ZnodeEvent};
@@ -37,6 +38,9 @@ pub(in crate::mirror) struct Moment {
     /// When the relay will have delivered the current bunch of events. The relay delivers events in
     /// bunches only on a busy ensemble.
     pub(in crate::mirror) bunch_end: Option<Instant>,
+    /// The earliest time at which the budget may allow the read of a large znode, unless it does so
+    /// now.
+    pub(in crate::mirror) large_znodes_due: Option<Instant>,
     pub(in crate::mirror) is_throttled: bool,
     pub(in crate::mirror) is_read_only: bool,
 }
@@ -145,7 +149,7 @@ pub(in crate::mirror) enum Lane {
 #[derive(Debug)]
 pub(in crate::mirror) enum Request {
     /// Reads these znodes in this order. The reads are not atomic.
-    Znodes(Vec<ZnodePath>),
+    Znodes(Account, Vec<ZnodePath>),
     /// Lists these directories, and sets a child watch on each one whose flag is `true`.
     List(Vec<(ZnodePath, bool)>),
     Check(Vec<Read>),

@@ -10,7 +10,7 @@ use zooscope_model::Tree;
 use zooscope_protocol::ZnodePath;
 
 use super::backlog::Backlog;
-use super::checks::{Checks, Detail};
+use super::checks::Checks;
 use super::messages::{Goal, Lane, Output, RefreshId, Request};
 use super::pass::next_directory;
 use super::step::Step;
@@ -86,11 +86,7 @@ impl Refresh {
             match &mut self.stage {
                 Stage::Checking(None) => self.stage = Stage::Waiting(step.now),
                 Stage::Checking(cursor) => {
-                    let detail = match self.goal {
-                        Goal::WholeSubtrees(_) => Detail::Data,
-                        _ => Detail::Stat,
-                    };
-                    let mut checks = Checks::new(detail, step);
+                    let mut checks = Checks::new(step);
                     *cursor = cursor
                         .take()
                         .and_then(|cursor| cursor.fill(&mut checks, &self.goal, step));

@@ -18,7 +18,7 @@ use zooscope_model::{Record, Znode, has_unique_name};
 use zooscope_protocol::{ZnodePath, Zxid};
 
 use super::backlog::Backlog;
-use super::checks::{Checks, Detail, time_for};
+use super::checks::{Checks, time_for};
 use super::messages::{Lane, News, Request, Setup};
 use super::pass::{Doubt, Pass, next_directory};
 use super::step::Step;
@@ -203,7 +203,8 @@ impl Search {
 
         let is_busy = self.activity.is_busy;
         self.sweeps.advance(full_rate(is_busy), backlog, step);
-        self.laps.advance(is_busy, self.unassessed.is_none(), step);
+        let unassessed_since = self.unassessed.map(|(_, seen)| seen);
+        self.laps.advance(is_busy, unassessed_since, step);
     }
 
     fn raise(&mut self, doubt: Doubt) {
@@ -392,13 +393,13 @@ impl Sweeps {
 }
 
 impl Laps {
-    /// Sends the next batch of the pass if it is due. `is_assessed` says whether all known
-    /// transactions have already raised their doubts.
-    fn advance(&mut self, is_busy: bool, is_assessed: bool, step: &mut Step<'_>) {
+    /// Sends the next batch of the pass if it is due. `unassessed_since` is when the oldest
+    /// transaction was seen that has not raised its doubt yet.
+    fn advance(&mut self, is_busy: bool, unassessed_since: Option<Instant>, step: &mut Step<'_>) {
         if step.connection.is_waiting(Lane::Pass) {
             return;
         }
-        self.report(is_assessed, step);
+        self.report(unassessed_since.is_none(), step);
 
         let Some(doubt) = self.pass.doubt().filter(|_| step.may_send(Lane::Pass)) else {
             return;
@@ -416,7 +417,15 @@ impl Laps {
             }
         }
 
-        let count = self.next_checks(doubt, step).send(Lane::Pass, step);
+        // With the weakest doubt, the tree has the changes of all assessed transactions. Otherwise
+        // a leaf may have gained any number of private children, so its stat must come first.
+        let mut checks = Checks::new(step);
+        if doubt == Doubt::Written {
+            checks.list_leaves(unassessed_since.unwrap_or(step.now));
+        }
+        self.fill(&mut checks, doubt, step);
+
+        let count = checks.send(Lane::Pass, step);
         let rate = if step.setup.has_recursive_watch {
             LEAF_RATE
         } else {
@@ -447,20 +456,13 @@ impl Laps {
 
     /// Fills the next batch of checks. The batch ends early when the lap ends or the doubt is
     /// cleared.
-    fn next_checks(&mut self, doubt: Doubt, step: &Step<'_>) -> Checks {
-        let detail = match doubt {
-            Doubt::Written | Doubt::Children => Detail::Children,
-            Doubt::Stats => Detail::Stat,
-        };
-
-        let mut checks = Checks::new(detail, step);
+    fn fill(&mut self, checks: &mut Checks, doubt: Doubt, step: &Step<'_>) {
         while checks.try_add(self.pass.path(), step) {
             self.pass.advance(&step.tree);
             if self.pass.doubt() != Some(doubt) || self.pass.path().is_root() {
                 break;
             }
         }
-        checks
     }
 }
 

@@ -1,10 +1,11 @@
 //! Works through the backlog, the oldest change first. Only one update runs at a time, so that
 //! replies are applied in the server's order.
 //!
-//! An update either reads dirty znodes, or lists directories and then reads them together with
-//! their new children.
+//! An update reads dirty znodes, or one large znode, or it lists directories and then reads them
+//! together with their new children.
 
 use std::collections::{BTreeMap, HashSet};
+use std::time::Duration;
 
 use tokio::time::Instant;
 use zooscope_model::{Record, has_unique_name};
@@ -16,10 +17,13 @@ use super::dirty::{Key, Reads};
 use super::listings::PendingListing;
 use super::messages::{Interruption, Lane, News, Output, Request};
 use super::step::Step;
-use crate::mirror::batch::names_bytes;
-use crate::zookeeper::Listing;
+use crate::mirror::budget::Account;
+use crate::zookeeper::{Listing, names_bytes};
 
 const MAX_PATHS_AT_ONCE: usize = 2_000;
+/// How long a changed large znode waits for its read. A znode that changes all the time is then
+/// read only four times a second, which keeps the connection free for other replies.
+const LARGE_ZNODE_DELAY: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Default)]
 pub(super) struct Updates {
@@ -33,6 +37,8 @@ pub(super) struct Updates {
     /// Whether the last update began with listings. Listings and reads of dirty znodes take turns,
     /// so that retries of one kind cannot block the other.
     has_just_listed: bool,
+    /// Whether the last update read a large znode. Any other work goes first then.
+    has_just_read_large: bool,
     /// The earliest time for the next listings, which keeps small directories within their share of
     /// the read budget. Each large directory has its own pause instead.
     next_listing: Option<Instant>,
@@ -66,8 +72,9 @@ impl Updates {
 
     /// Starts the next update, unless one is running.
     ///
-    /// Listings go first, but alternate with reads of dirty znodes while both are due. Work that is
-    /// not due yet schedules a later step through [`Step::is_due`].
+    /// Listings go first, but alternate with reads of dirty znodes while both are due. A large
+    /// znode takes at most every second update, and only when its read need not wait for the
+    /// budget. Work that is not due yet schedules a later step through [`Step::is_due`].
     pub(super) fn advance(&mut self, backlog: &mut Backlog, step: &mut Step<'_>) {
         if self.current.is_some() {
             return;
@@ -78,6 +85,13 @@ impl Updates {
         let oldest_listing = backlog.listings.oldest();
         let may_list = oldest_listing.is_some_and(|since| step.is_due(since))
             && self.next_listing.is_none_or(|at| step.is_due(at));
+        let oldest_large = backlog.large.oldest();
+        let may_read_large = oldest_large
+            .is_some_and(|since| step.is_due(since + LARGE_ZNODE_DELAY))
+            && step
+                .moment
+                .large_znodes_due
+                .is_none_or(|at| step.is_due(at));
 
         let mut update = Update {
             started: step.now,
@@ -86,7 +100,12 @@ impl Updates {
             reads: Reads::new(),
             listings: BTreeMap::new(),
         };
-        if may_list && !(may_read && self.has_just_listed) {
+        self.has_just_read_large =
+            may_read_large && !(self.has_just_read_large && (may_list || may_read));
+        if self.has_just_read_large {
+            update.reads = backlog.large.take(1);
+            self.read(Account::LargeZnodes, update, backlog, step);
+        } else if may_list && !(may_read && self.has_just_listed) {
             self.has_just_listed = true;
             self.list(backlog, step);
             backlog.updating_since = oldest_listing;
@@ -94,7 +113,7 @@ impl Updates {
         } else if may_read {
             self.has_just_listed = false;
             update.reads = backlog.dirty.take(MAX_PATHS_AT_ONCE);
-            self.read(update, backlog, step);
+            self.read(Account::Mirror, update, backlog, step);
         }
     }
 
@@ -122,14 +141,20 @@ impl Updates {
     }
 
     /// Requests the znodes of an update. An update without any reads ends here.
-    fn read(&mut self, update: Update, backlog: &mut Backlog, step: &mut Step<'_>) {
+    fn read(
+        &mut self,
+        account: Account,
+        update: Update,
+        backlog: &mut Backlog,
+        step: &mut Step<'_>,
+    ) {
         backlog.updating_since = update.reads.values().min().copied();
         if update.reads.is_empty() {
             return;
         }
 
         let paths = update.reads.keys().map(|key| key.path.clone());
-        step.send(Lane::Updates, Request::Znodes(paths.collect()));
+        step.send(Lane::Updates, Request::Znodes(account, paths.collect()));
         self.current = Some(update);
     }
 
@@ -191,7 +216,7 @@ impl Updates {
         }
 
         self.next_listing = Some(next_listing);
-        self.read(update, backlog, step);
+        self.read(Account::Mirror, update, backlog, step);
     }
 
     /// Applies the znodes that the current update has read, which ends the update.

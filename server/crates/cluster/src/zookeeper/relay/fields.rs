@@ -10,6 +10,7 @@ pub(super) const DELETE: i32 = 2;
 pub(super) const GET_DATA: i32 = 4;
 pub(super) const SET_DATA: i32 = 5;
 pub(super) const GET_CHILDREN: i32 = 8;
+pub(super) const GET_CHILDREN2: i32 = 12;
 pub(super) const CHECK: i32 = 13;
 pub(super) const MULTI: i32 = 14;
 pub(super) const CREATE2: i32 = 15;

@@ -5,20 +5,25 @@ use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 
-use super::fields::{ERROR, Fields, GET_CHILDREN, GET_DATA, MULTI_READ, NULL_LENGTH};
+use super::fields::{
+    ERROR, Fields, GET_CHILDREN, GET_CHILDREN2, GET_DATA, MULTI_READ, NULL_LENGTH,
+};
 
 const STAT_BYTES: usize = 68;
 /// The position of `dataLength` within an encoded stat.
 const DATA_LENGTH_OFFSET: usize = 52;
 
-/// The operation code of each unanswered request for data, by xid. The relay must remember it,
-/// because a reply does not say which operation it answers.
+/// The operation code of each unanswered request for data or children, by xid. The relay must
+/// remember it, because a reply does not say which operation it answers.
 #[derive(Debug, Default)]
 pub(super) struct PendingReads(Mutex<BTreeMap<i32, i32>>);
 
 impl PendingReads {
     pub(super) fn add(&self, xid: i32, operation: i32) {
-        if matches!(operation, GET_DATA | MULTI_READ) {
+        if matches!(
+            operation,
+            GET_DATA | GET_CHILDREN | GET_CHILDREN2 | MULTI_READ
+        ) {
             self.0.lock().insert(xid, operation);
         }
     }

@@ -38,6 +38,7 @@ async fn open_session(misbehavior: Misbehavior) -> (SessionHandle, Arc<AtomicU64
         tls: None,
         credentials: None,
         max_reply_bytes: 4 * 1024 * 1024,
+        reply_sizes: crate::zookeeper::ReplySizes::default(),
         traffic: crate::zookeeper::TrafficCounter::default(),
     };
 
@@ -57,6 +58,7 @@ async fn read_only_server_without_local_sessions_is_named() {
         tls: None,
         credentials: None,
         max_reply_bytes: 1024,
+        reply_sizes: crate::zookeeper::ReplySizes::default(),
         traffic: crate::zookeeper::TrafficCounter::default(),
     };
     tokio::spawn(async move {
@@ -83,6 +85,7 @@ async fn connection_without_the_pass_reaches_no_server() {
         tls: None,
         credentials: None,
         max_reply_bytes: 1024,
+        reply_sizes: crate::zookeeper::ReplySizes::default(),
         traffic: crate::zookeeper::TrafficCounter::default(),
     };
     let upstream = Upstream {
