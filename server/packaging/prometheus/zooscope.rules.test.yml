@@ -230,7 +230,22 @@ tests:
         values: 0x40
       - series: zooscope_audit_log_damaged{instance="b"}
         values: 1x40
+      - series: zooscope_incidents_left_out{instance="b", cluster="prod"}
+        values: 7x40
+      - series: zooscope_incidents_left_out{instance="b", cluster="test"}
+        values: 0x40
     alert_rule_test:
+      - eval_time: 3m
+        alertname: ZooscopeAlertsLeftOut
+        exp_alerts:
+          - exp_labels:
+              instance: b
+              cluster: prod
+              severity: warning
+            exp_annotations:
+              summary: Prometheus misses 7 of the alerts in prod
+              description: Only 100 alerts of a cluster get a series. An alert that loses its series looks resolved. The console lists all of them.
+              runbook_url: https://zk.example/ops/c/prod/problems
       - eval_time: 6m
         alertname: ZooKeeperUnreachable
         exp_alerts:

@@ -80,6 +80,17 @@ groups:
           runbook_url: >-
             {{ with printf "last_over_time(zooscope_console_info[1d]) and on (instance) last_over_time(zooscope_live{job=%q, cluster=%q}[1d])" $labels.job $labels.cluster | query -}}
             {{ . | first | label "url" }}/{{ end }}
+      # Only 100 alerts of a cluster get a series. Critical ones come first, so a warning is enough for the rest.
+      - alert: ZooscopeAlertsLeftOut
+        expr: zooscope_incidents_left_out > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Prometheus misses {{ $value }} of the alerts in {{ $labels.cluster }}"
+          description: Only 100 alerts of a cluster get a series. An alert that loses its series looks resolved. The console lists all of them.
+          runbook_url: >-
+            {{ with printf "zooscope_console_info{instance=%q}" $labels.instance | query -}}
+            {{ . | first | label "url" }}/c/{{ $labels.cluster }}/problems{{ end }}
       - alert: ZooscopeAuditLogDamaged
         expr: zooscope_audit_log_damaged > 0
         labels:
