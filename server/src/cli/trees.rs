@@ -163,7 +163,7 @@ pub(super) async fn export(flags: &ExportFlags) -> Result<(), Failure> {
 
     for path in &trailer.left_out.paths {
         note!(
-            "  {}: its data or its ACL is masked or unreadable, and znodes below it may be missing",
+            "  {}: its data or its ACL is masked, unreadable or unknown, and znodes below it may be missing",
             one_line(path.as_str())
         );
     }
