@@ -17,9 +17,10 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use zooscope_cluster::{ChangeReceiver, Cluster, Demand, MemoryBudget, MirrorStats};
 use zooscope_host::secret::Secret;
-use zooscope_host::tasks::{Tasks, run_blocking};
+use zooscope_host::tasks::Tasks;
 use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::action::audit::AuditKind;
+use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::history::event::EventNote;
 use zooscope_protocol::history::item_history::ItemAction;
 use zooscope_protocol::{Capabilities, Refusal, SessionId, Timestamp, ZnodePath, Zxid};
@@ -250,21 +251,42 @@ impl MirroredCluster {
     }
 
     /// Mutes the alerts of an incident until the given time. `None` unmutes them.
-    pub fn mute_incident(&self, incident: u64, until: Option<Timestamp>) {
-        self.unredacted.monitor().mute(incident, until);
+    pub async fn mute_incident(
+        &self,
+        incident: u64,
+        until: Option<Timestamp>,
+    ) -> Result<(), Refusal> {
+        self.change_and_save(move |cluster| cluster.monitor().mute(incident, until))
+            .await
     }
 
     /// Ends an open incident, although the console has not seen its problem recover.
-    pub async fn dismiss_incident(&self, incident: u64) {
-        let cluster = self.unredacted.clone();
-        run_blocking(move || cluster.monitor().dismiss(incident)).await;
+    pub async fn dismiss_incident(&self, incident: u64) -> Result<(), Refusal> {
+        self.change_and_save(move |cluster| cluster.monitor().dismiss(incident))
+            .await
     }
 
     /// Marks an ended incident as a fault. The console forgets the durations seen during it, so
     /// that they do not raise any learned limit.
-    pub async fn mark_as_fault(&self, incident: u64) {
+    pub async fn mark_as_fault(&self, incident: u64) -> Result<(), Refusal> {
+        self.change_and_save(move |cluster| cluster.monitor().mark_as_fault(incident))
+            .await
+    }
+
+    /// Applies a user's change of a problem, and returns once it would survive a crash.
+    async fn change_and_save(
+        &self,
+        change: impl FnOnce(&Cluster) + Send + 'static,
+    ) -> Result<(), Refusal> {
         let cluster = self.unredacted.clone();
-        run_blocking(move || cluster.monitor().mark_as_fault(incident)).await;
+        in_background(move || {
+            change(&cluster);
+            match cluster.monitor().save_now() {
+                true => Ok(()),
+                false => Err(RequestRefusal::ChangeNotSaved.into()),
+            }
+        })
+        .await
     }
 
     /// Records an action in the open incidents of its znode. Call this after the action's outcome
@@ -315,8 +337,19 @@ impl MirroredCluster {
 
     /// Stops reporting the former holders of a lock that an operator has released by force, and
     /// whose sessions may still be alive.
-    pub fn dismiss_released_holders(&self, lock: &ZnodePath) {
-        self.unredacted.mirror().dismiss_released_holders(lock);
+    pub async fn dismiss_released_holders(
+        &self,
+        lock: ZnodePath,
+        incident: Option<u64>,
+    ) -> Result<(), Refusal> {
+        self.change_and_save(move |cluster| {
+            cluster.mirror().dismiss_released_holders(&lock);
+            // Otherwise the incident would end as resolved.
+            if let Some(incident) = incident {
+                cluster.monitor().dismiss(incident);
+            }
+        })
+        .await
     }
 
     /// Adds an action to the list of events.

@@ -257,12 +257,13 @@ async fn rollback_stays_open_until_an_operator_dismisses_it() {
 }
 
 #[tokio::test]
-async fn mute_keeps_its_name_and_lets_a_worse_problem_page() {
+async fn mute_lets_a_worse_problem_page_and_survives_a_crash() {
     let port = unused_port();
     let receiver = AlertReceiver::start(port).await;
     let config = format!("{THRESHOLDS}[[alert]]\nurl = 'http://127.0.0.1:{port}'\n");
-    let fixture = Fixture::start_with(options(), &config).await;
-    let (console, kazoo) = (&fixture.console, fixture.kazoo().await);
+    let mut fixture = Fixture::start_with(options(), &config).await;
+    let kazoo = fixture.kazoo().await;
+    let console = &mut fixture.console;
 
     for name in ["ann", "bob"] {
         kazoo.connect_client(name).await;
@@ -294,6 +295,14 @@ async fn mute_keeps_its_name_and_lets_a_worse_problem_page() {
     assert_eq!(console.get_json::<Incident>(&url).await.muted_until, None);
     let settings: Value = console.get_json("/clusters/test/settings").await;
     assert_eq!(settings["mutes"][0]["incident"]["name"], name, "{settings}");
+
+    // A mute is saved before it is confirmed.
+    let mute = format!("{url}/mute");
+    let muted: Incident = console.post(&mute, &json!({"minutes": 90})).await.json();
+    console.crash().await;
+    let restored: Incident = console.get_json(&url).await;
+    assert!(muted.muted_until.is_some());
+    assert_eq!(restored.muted_until, muted.muted_until);
 }
 
 #[tokio::test]

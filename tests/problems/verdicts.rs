@@ -270,6 +270,12 @@ async fn released_holder_is_named_until_it_ends_or_is_dismissed() {
     let url = "/clusters/test/problems/dismiss";
     assert_eq!(console.post(url, &json!({"path": "/a"})).await.status, 404);
     assert_eq!(console.post(url, &json!({"path": "/b"})).await.status, 204);
+
+    // The dismissal is saved before it is confirmed.
+    fixture.console.crash().await;
+    let console = &fixture.console;
+    console.wait_until_live(TIMEOUT).await;
+    assert_eq!(console.post(url, &json!({"path": "/b"})).await.status, 404);
     wait_for_problems(console, &[]).await;
 
     let audit = console.get("/audit?kind=mute").await.text;

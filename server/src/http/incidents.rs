@@ -76,7 +76,7 @@ pub(super) async fn mute(
     app.audit
         .record_cluster_event(principal, AuditKind::Mute, cluster, path, detail)
         .await?;
-    context.cluster.mute_incident(*number, until);
+    context.cluster.mute_incident(*number, until).await?;
     Ok(Json(context.read(request).await?))
 }
 
@@ -100,7 +100,7 @@ pub(super) async fn dismiss(
     app.audit
         .record_cluster_event(principal, AuditKind::Mute, context.name(), path, detail)
         .await?;
-    context.cluster.dismiss_incident(record.id).await;
+    context.cluster.dismiss_incident(record.id).await?;
     Ok(Json(context.read(request).await?))
 }
 
@@ -169,6 +169,6 @@ pub(super) async fn mark_as_fault(
     app.audit
         .record_cluster_event(principal, AuditKind::Recipe, cluster, path, detail)
         .await?;
-    context.cluster.mark_as_fault(record.id).await;
+    context.cluster.mark_as_fault(record.id).await?;
     Ok(Json(context.read(request).await?))
 }

@@ -61,12 +61,13 @@ pub(super) async fn dismiss(
     app.audit
         .record_cluster_event(principal, AuditKind::Mute, cluster, Some(&path), detail)
         .await?;
-    context.cluster.dismiss_released_holders(&path);
 
-    // Otherwise the incident would end as resolved.
     let incidents = context.visible().incidents();
-    if let Some(record) = incidents.iter().find(|record| record.key() == key) {
-        context.cluster.dismiss_incident(record.id).await;
-    }
+    let incident = incidents.iter().find(|record| record.key() == key);
+    let incident = incident.map(|record| record.id);
+    context
+        .cluster
+        .dismiss_released_holders(path, incident)
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -180,6 +180,11 @@ impl SummaryDatabase {
         }
     }
 
+    /// Whether writes go to the file, and not to a database in memory.
+    pub(crate) fn has_file(&self) -> bool {
+        self.unopened.lock().is_none()
+    }
+
     pub(crate) fn needs_reopening(&self) -> bool {
         matches!(*self.unopened.lock(), Some(Unopened::Usable(since)) if since.elapsed() >= REOPEN_DELAY)
     }

@@ -117,13 +117,8 @@ impl Summary {
 
     pub(crate) fn save_all(&self) {
         self.save_servers(Duration::ZERO);
-
-        let revision = self.mirror.current();
         self.sums.save(Duration::ZERO);
-
-        let mut saved = self.saved.lock();
-        self.save_lessons(&revision, &mut saved);
-        self.save_released_holders(&revision, &mut saved);
+        self.save_now();
     }
 
     fn save_present(&self) {
@@ -147,9 +142,19 @@ impl Summary {
         }
     }
 
-    pub(crate) fn save_lessons_now(&self) {
+    /// Saves the lessons and the released holders, and returns whether that has succeeded.
+    pub(crate) fn save_now(&self) -> bool {
         let mut saved = self.saved.lock();
-        self.save_lessons(&self.mirror.current(), &mut saved);
+        let revision = self.mirror.current();
+        self.save_lessons(&revision, &mut saved);
+        self.save_released_holders(&revision, &mut saved);
+
+        saved.released == revision.released_holders
+            && revision
+                .lessons()
+                .changes_since(&saved.lessons)
+                .next()
+                .is_none()
     }
 
     fn save_lessons(&self, revision: &Revision, saved: &mut Saved) {

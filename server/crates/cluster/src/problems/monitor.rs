@@ -154,13 +154,13 @@ impl Monitor {
         let save = async {
             while let Some(()) = stop.run_until_cancelled(self.unsaved.notified()).await {
                 let monitor = self.clone();
-                run_blocking(move || monitor.save()).await;
+                run_blocking(move || _ = monitor.save()).await;
             }
         };
         tokio::join!(detect, save);
 
-        // Save once more, because a user may have muted an incident since the last sample.
-        run_blocking(move || self.save()).await;
+        // Save once more, because the last sample or an action may not be saved yet.
+        run_blocking(move || _ = self.save()).await;
     }
 
     /// Checks the disk once a second, until this future is dropped.
@@ -376,8 +376,17 @@ impl Monitor {
         self.alerts.lock().remove_old(now);
     }
 
-    /// Writes the changed incidents and alerts to the database. This call blocks.
-    pub(crate) fn save(&self) {
+    /// Saves all that users change: the incidents, the lessons and the released holders. Call this
+    /// before a change is confirmed. Returns whether the data is on disk. This call blocks.
+    #[must_use]
+    pub fn save_now(&self) -> bool {
+        let has_summary = self.summary.save_now();
+        self.save() && has_summary && self.summary.database().has_file()
+    }
+
+    /// Writes the changed incidents and alerts to the database, and returns whether that has
+    /// succeeded. This call blocks.
+    pub(crate) fn save(&self) -> bool {
         let _saving = self.saving.lock();
         let database = self.summary.database();
         if database.take_replaced() {
@@ -390,9 +399,12 @@ impl Monitor {
             &mut self.alerts.lock(),
             &self.masks,
         );
-        if !changes.is_empty() && !database.write(|transaction| changes.save(transaction)) {
+        let is_saved =
+            changes.is_empty() || database.write(|transaction| changes.save(transaction));
+        if !is_saved {
             changes.put_back(&mut self.incidents.lock(), &mut self.alerts.lock());
         }
+        is_saved
     }
 
     /// Requests session details once for each new blocker, because the client's address can no
@@ -445,7 +457,7 @@ impl Monitor {
         self.incidents.lock().mute(incident, until);
     }
 
-    /// Ends an open incident without a recovery, and saves that. This call blocks.
+    /// Ends an open incident without a recovery.
     pub fn dismiss(&self, incident: u64) {
         let record = self.incidents.lock().get(incident).cloned();
         let Some(record) = record.filter(|record| record.until.is_none()) else {
@@ -457,12 +469,10 @@ impl Monitor {
         }
         let now = self.mirror.clock().now();
         self.incidents.lock().dismiss(incident, now);
-        self.save();
     }
 
-    /// Makes the model forget the durations that it learned from an ended incident, and saves the
-    /// result. Does nothing if the incident is still open or has no such durations. This call
-    /// blocks.
+    /// Makes the model forget the durations that it learned from an ended incident. Does nothing if
+    /// the incident is still open or has no such durations.
     pub fn mark_as_fault(&self, incident: u64) {
         let record = self.incidents.lock().get(incident).cloned();
         let Some(record) = record.filter(|record| record.until.is_some()) else {
@@ -479,9 +489,6 @@ impl Monitor {
             .filter(|it| it.state != LessonState::Forgotten);
         self.mirror.forget_examples(&stalls, lesson);
         self.incidents.lock().mark_as_fault(incident);
-
-        self.summary.save_lessons_now();
-        self.save();
     }
 
     /// Notes an action of a user in the open incidents of its znode. Call it after the outcome is

@@ -121,6 +121,7 @@ fn request_refusals() {
         RecipeInConfiguration,
         TooManySearches,
         TooManyExports,
+        ChangeNotSaved,
         InternalError,
     ];
     assert_refusals("request_refusals", examples);

@@ -143,6 +143,12 @@ reasons! {
         #[refusal(Busy, "too many exports are running, or you have started more than 120 in ten minutes; try again later")]
         TooManyExports,
 
+        #[refusal(
+            Internal,
+            "the change is in effect, but a restart may lose it, because the console cannot save it; check the disk of its data folder"
+        )]
+        ChangeNotSaved,
+
         #[refusal(Internal, "internal error; see the server's log")]
         InternalError,
     }
