@@ -236,6 +236,11 @@ impl Requeue {
             .queue
             .read(|detail: &QueueDetail| detail.queue.as_ref().map(|queue| queue.kind))
             .flatten();
+        // A claim in an unknown directory cannot be taken away, so its refusal stays on the screen.
+        let lacks_claims = self.queue.read(|detail: &QueueDetail| {
+            let queue = detail.queue.as_ref();
+            queue.is_some_and(|queue| queue.in_flight.is_none())
+        });
         // The refusal tells the item's real state. Each arm pairs that state with a place that
         // suits it.
         let (state, place) = match refusal {
@@ -245,7 +250,9 @@ impl Requeue {
             Some(RefusalCode::ConsumerAlive) => {
                 (ItemState::Taken { force: true }, self.place.get())
             }
-            Some(RefusalCode::Taken) => (ItemState::Taken { force: false }, RequeuePlace::Old),
+            Some(RefusalCode::Taken) if lacks_claims != Some(true) => {
+                (ItemState::Taken { force: false }, RequeuePlace::Old)
+            }
             Some(RefusalCode::NotTaken) if kind == Some(QueueKind::Delay) => {
                 (ItemState::Waiting, RequeuePlace::Due(Due::Now))
             }

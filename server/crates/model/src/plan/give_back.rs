@@ -28,6 +28,7 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
     let target = &action.target;
     let item = QueuedItem::of(state, target)?;
     item.check_movable()?;
+    item.check_no_likely_claim()?;
     if item.queue.claims.is_none() {
         return Err(ItemRefusal::QueueWithoutClaims.into());
     }

@@ -10,7 +10,7 @@ use super::checks::{
 use super::draft::Draft;
 use super::left_out::check_mirrored;
 use crate::recognize::queue_items::QueueItems;
-use crate::recognize::recipes::DetectedQueue;
+use crate::recognize::recipes::{DetectedQueue, DetectedRecipe};
 use crate::state::ClusterState;
 use crate::tree::Znode;
 
@@ -31,6 +31,8 @@ pub(super) struct QueuedItem<'a> {
     /// The directories on the path to the claims that do not exist now. The server removes them
     /// when they are empty containers.
     missing_directories: Vec<ZnodePath>,
+    /// See [`likely_claim`].
+    likely_claim: Option<&'a ZnodePath>,
 }
 
 impl<'a> QueuedItem<'a> {
@@ -55,6 +57,7 @@ impl<'a> QueuedItem<'a> {
         }
 
         Ok(Self {
+            likely_claim: likely_claim(state, queue, &item.name, znode),
             queue_path,
             queue,
             items,
@@ -120,7 +123,20 @@ impl<'a> QueuedItem<'a> {
         self.queue.kind == QueueKind::DeadLetter
     }
 
+    /// Refuses an item that seems to be claimed in an unknown directory. No transaction can test
+    /// such a claim, and no action may delete it.
+    pub(super) fn check_no_likely_claim(&self) -> Result<(), Refusal> {
+        match self.likely_claim {
+            Some(claim) => Err(ItemRefusal::ItemMayBeTaken {
+                claim: claim.into(),
+            }
+            .into()),
+            None => Ok(()),
+        }
+    }
+
     pub(super) fn check_not_taken(&self, policy: TakenPolicy) -> Result<(), Refusal> {
+        self.check_no_likely_claim()?;
         if policy != TakenPolicy::Refuse {
             return Ok(());
         }
@@ -190,6 +206,41 @@ impl<'a> QueuedItem<'a> {
             _ => Warning::UnknownConsumers,
         }
     }
+}
+
+/// Returns the znode that counts as an item's claim while the queue's directory of claims is
+/// unknown: an ephemeral one that has the item's name, is younger, and belongs to no other queue or
+/// lock.
+fn likely_claim<'a>(
+    state: &'a ClusterState,
+    queue: &DetectedQueue,
+    name: &str,
+    item: &Znode,
+) -> Option<&'a ZnodePath> {
+    if !queue.may_have_unseen_claims || queue.claims.is_some() {
+        return None;
+    }
+
+    let namesakes = state.catalog.ephemerals.named(name);
+    namesakes
+        .filter(|path| !has_other_use(state, path))
+        .find(|path| {
+            let namesake = state.tree.get(path);
+            namesake.is_some_and(|znode| znode.stat().czxid > item.stat().czxid)
+        })
+}
+
+/// Whether a znode is known to belong to a lock or queue. A layout that only looks like one does
+/// not count, because an unknown directory of claims has such a layout too.
+fn has_other_use(state: &ClusterState, path: &ZnodePath) -> bool {
+    let directory = path.parent().unwrap_or_default();
+    let is_known = |recipe: &DetectedRecipe| recipe.confidence != Confidence::Likely;
+
+    state.catalog.claim_places.contains(&directory)
+        || queue_with_items(state, &directory).is_some_and(|(_, queue)| is_known(&queue.recipe))
+        || state.queue_by_claim.contains_key(path)
+        || (state.lock_of(path))
+            .is_some_and(|(_, lock)| is_known(&lock.recipe) || !lock.may_be_claims())
 }
 
 /// Refuses data that does not fit into one transaction.

@@ -5,13 +5,15 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use zooscope_model::{Catalog, DeclaredRecipe, Input, Revision, views};
-use zooscope_protocol::action::Requeue;
+use zooscope_model::{Catalog, DeclaredRecipe, Input, Revision, plan, views};
+use zooscope_protocol::action::{DeadLetter, GiveBack, Requeue, ReturnPosition};
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{Action, Declaration, Plan, RefusalCode, SessionId, Step, Target};
 
 use crate::restricted::NameRules;
 use crate::support::{
-    after_seconds, all_locks, all_queues, at, codes, declarations, framed, item, try_plan,
+    after_seconds, all_locks, all_queues, assert_contains, at, codes, declaration, declarations,
+    framed, item, try_plan,
 };
 use crate::test_tree::TestTree;
 
@@ -193,6 +195,77 @@ fn plans_warn_until_the_place_is_declared() {
 
         scene.declare([]);
         assert!(warns(&scene), "{prefix}");
+    }
+}
+
+#[test]
+fn younger_namesake_counts_as_a_claim_in_an_unknown_place() {
+    let mut scene = Scene::new("queue-", &["/jobs"]);
+    scene.create("/mailer/in-progress", 0, 7);
+
+    let restarted = after_seconds(scene.zk.revision(), 60);
+    for now in [&scene.now, &restarted] {
+        let target = Target::from(&item(now, "/jobs", 0));
+        for action in [
+            Action::Requeue(target.clone().into()),
+            Action::Delete(target.clone()),
+            Action::DeadLetter(DeadLetter {
+                target: target.clone(),
+                to: None,
+            }),
+            Action::GiveBack(GiveBack {
+                target,
+                to: ReturnPosition::Same,
+                force: true,
+            }),
+        ] {
+            let refusal = plan(now, "", &action).unwrap_err();
+            assert_eq!(refusal.code, RefusalCode::Taken);
+            assert_contains(
+                &refusal.to_string(),
+                "`/mailer/in-progress/queue-0000000000`",
+            );
+            assert_contains(&refusal.to_string(), "`claims`");
+        }
+
+        let unclaimed = Target::from(&item(now, "/jobs", 1));
+        assert!(try_plan(now, &Action::Delete(unclaimed)).is_ok());
+    }
+
+    scene.delete("/mailer/in-progress", 0);
+    assert!(scene.requeue("/jobs").is_ok());
+}
+
+#[test]
+fn namesake_with_another_explanation_is_no_claim() {
+    let mut older = Scene::new("queue-", &[]);
+    older.create("/elsewhere", 0, 7);
+    older.create("/jobs", 0, 0);
+
+    let mut persistent = Scene::new("queue-", &["/jobs"]);
+    persistent.create("/elsewhere", 0, 0);
+
+    let mut of_other_queue = Scene::new("queue-", &["/jobs", "/other"]);
+    of_other_queue.declare([claims("/other", "/elsewhere")]);
+    of_other_queue.create("/elsewhere", 0, 7);
+
+    let mut declared_place = Scene::new("queue-", &["/jobs"]);
+    declared_place.declare([claims("/jobs", "/busy")]);
+    declared_place.create("/elsewhere", 0, 7);
+
+    let mut of_lock = Scene::new("queue-", &["/jobs"]);
+    let members = r"queue-(?<sequence>\d+)";
+    of_lock.declare([declaration(
+        "lock",
+        "/elsewhere",
+        DeclaredKind::Mutex,
+        members,
+    )]);
+    of_lock.create("/elsewhere", 0, 7);
+
+    let scenes = [older, persistent, of_other_queue, declared_place, of_lock];
+    for (index, scene) in scenes.iter().enumerate() {
+        assert_eq!(scene.requeue("/jobs").err(), None, "scene {index}");
     }
 }
 

@@ -1,4 +1,6 @@
-//! The ephemeral znodes of each session.
+//! The ephemeral znodes, by session and by name.
+
+use std::cmp::Ordering;
 
 use imbl::ordmap::DiffItem;
 use imbl::{OrdMap, OrdSet};
@@ -7,11 +9,36 @@ use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
 use super::count;
 use crate::tree::{Tree, Znode};
 
-/// An index of the ephemeral znodes by their session. A clone costs a few pointers.
+/// An index of the ephemeral znodes by their session and by their name. A clone costs a few
+/// pointers.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct EphemeralIndex {
     znodes: OrdSet<(SessionId, Timestamp, ZnodePath)>,
     counts: OrdMap<SessionId, u32>,
+    by_name: OrdSet<ByName>,
+}
+
+/// A path that is sorted by its name first. Among equal names, the child of the root is the lowest.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct ByName(ZnodePath);
+
+impl ByName {
+    fn key(&self) -> (&str, usize, &str) {
+        let path = self.0.as_str();
+        (self.0.name(), path.len(), path)
+    }
+}
+
+impl Ord for ByName {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.key().cmp(&other.key())
+    }
+}
+
+impl PartialOrd for ByName {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl EphemeralIndex {
@@ -27,6 +54,7 @@ impl EphemeralIndex {
             .is_none()
         {
             count(&mut self.counts, &session, true);
+            self.by_name.insert(ByName(path.clone()));
         }
     }
 
@@ -41,6 +69,7 @@ impl EphemeralIndex {
             .is_some()
         {
             count(&mut self.counts, &session, false);
+            self.by_name.remove(&ByName(path.clone()));
         }
     }
 
@@ -78,6 +107,15 @@ impl EphemeralIndex {
 
     pub(crate) fn paths(&self) -> impl Iterator<Item = &ZnodePath> {
         self.znodes.iter().map(|(.., path)| path)
+    }
+
+    /// The ephemeral znodes with this name, in any directory.
+    pub(crate) fn named(&self, name: &str) -> impl Iterator<Item = &ZnodePath> {
+        let lowest = ZnodePath::root().child(name).ok().map(ByName);
+        let paths = lowest.into_iter().flat_map(|it| self.by_name.range(it..));
+        paths
+            .map(|ByName(path)| path)
+            .take_while(move |path| path.name() == name)
     }
 
     pub(crate) fn total(&self) -> usize {

@@ -94,6 +94,9 @@ fn item_refusals() {
             claim: path("jobs/taken/entry-3"),
             session: None,
         },
+        ItemRefusal::ItemMayBeTaken {
+            claim: path("busy/queue-3"),
+        },
         ItemRefusal::PoisonItemTaken,
         ItemRefusal::NoSequenceGroup,
         ItemRefusal::QueueWithoutClaims,

@@ -30,6 +30,16 @@ reasons! {
         #[refusal(Taken, "{}", item_taken(&claim, *session))]
         ItemTaken { claim: FactPath, session: Option<SessionId> },
 
+        /// The queue's directory of claims is unknown, and `claim` is an ephemeral znode that may
+        /// be the item's claim.
+        #[refusal(
+            Taken,
+            "a consumer seems to have taken the item: `{claim}` is ephemeral, has the item's name, and is younger. If you moved the item \
+             now, it could be processed twice. Wait until that znode is gone, or declare the queue's directory of claims with the setting \
+             `claims`"
+        )]
+        ItemMayBeTaken { claim: FactPath },
+
         /// A poison item has no znode at the moment, because a consumer is processing it.
         #[refusal(Taken, "a consumer is processing this poison item right now; try again when it is back in the queue")]
         PoisonItemTaken,
