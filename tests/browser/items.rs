@@ -254,6 +254,9 @@ async fn requeue_by_force(browser: &Browser, consumer: &Client, item: &str) {
         .wait_for_exact_text("dialog .expected", "mail")
         .await;
     browser.find(&format!("{EXECUTE}.danger")).await;
+    browser
+        .wait_for_text("[data-testid=plan-risk]", "repeats this item for ever")
+        .await;
 
     confirm_plan(browser, "the consumer hangs", "mail").await;
     browser.wait_for_text(NEWEST_TOAST, "mailer-07").await;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use leptos::prelude::*;
 use zooscope_protocol::action::remedy::{Remedy, RemedyKind};
-use zooscope_protocol::action::{Due, EffectCode, ItemState, RequeuePlace, WarningCode};
+use zooscope_protocol::action::{Due, EffectCode, ItemState, RequeuePlace};
 use zooscope_protocol::api::request::LeftItemsRequest;
 use zooscope_protocol::stream::view::QueueDetail;
 use zooscope_protocol::{Member, Plan, QueueKind, RefusalCode, Zxid};
@@ -290,10 +290,6 @@ impl Requeue {
         let is_refused = Memo::new(move |_| matches!(*dialog.stage.read(), Stage::Refused(_)));
 
         let remedy = self.stop_remedy();
-        let is_kazoo = self.queue.select(|detail: &QueueDetail| {
-            let mut names = detail.queue.iter().flat_map(|queue| &queue.recipe.0);
-            names.any(|name| name.starts_with("kazoo."))
-        });
         let advises_restart = Memo::new(move |_| {
             self.state.get() == ItemState::Taken { force: true } && remedy.read().is_some()
         });
@@ -304,7 +300,7 @@ impl Requeue {
                     <p data-testid="plan-course">{self.situation()}</p>
                     {dynamic(move || data_change(Charset::default(), preview.read().as_ref(), None))}
                     {places::place_options(self)}
-                    {dynamic(move || last_plan.read().as_ref().filter(|_| !is_refused.get()).map(|plan| consequences(plan, advises_restart.get() && is_kazoo.get())))}
+                    {dynamic(move || last_plan.read().as_ref().filter(|_| !is_refused.get()).map(consequences))}
                     {when(move || advises_restart.get(), move || self.safer_way(remedy))}
                     {dynamic(move || dialog.approval.read().as_ref().map(approval_status))}
                     {details(dialog.stage, self.opened, plan, dialog.has_changed)}
@@ -441,14 +437,7 @@ impl Requeue {
 }
 
 /// Renders the risks of a plan, and the effects that the chosen place does not already state.
-///
-/// The warning about how a kazoo consumer reacts amounts to the advice to restart it.
-/// `repeats_restart` says that the dialog already gives that advice as the safer way, so the
-/// warning is left to the details.
-fn consequences(plan: &Plan, repeats_restart: bool) -> AnyView {
-    let mut warnings = plan.warnings.clone();
-    warnings.retain(|it| !(repeats_restart && it.code() == WarningCode::OldConsumerReaction));
-
+fn consequences(plan: &Plan) -> AnyView {
     let is_place = |code| {
         matches!(
             code,
@@ -460,5 +449,5 @@ fn consequences(plan: &Plan, repeats_restart: bool) -> AnyView {
         .iter()
         .filter(|effect| !is_folded(effect.code()) && !is_place(effect.code()));
 
-    view! { <ul class="plan-summary">{effects.map(sentence).collect_view()}</ul> {risk_summary(&warnings, &plan.notes)} }.into_any()
+    view! { <ul class="plan-summary">{effects.map(sentence).collect_view()}</ul> {risk_summary(&plan.warnings, &plan.notes)} }.into_any()
 }

@@ -785,18 +785,18 @@ fn processed_twice(is_disconnected: bool) -> &'static str {
 fn old_consumer_reaction(library: ConsumerLibrary, position: ReturnPosition) -> &'static str {
     match (library, position) {
         (ConsumerLibrary::Kazoo, ReturnPosition::Same) => {
-            "Restart the old kazoo consumer afterwards. Its `get()` returns this item for ever, because `consume()` and `release()` \
-             raise NoNodeError, or return False while another consumer has the item."
+            "The old kazoo consumer repeats this item for ever, until you restart it. Its `get()` keeps returning the item, because \
+             `consume()` and `release()` raise NoNodeError, or return False while another consumer has the item."
         }
         (ConsumerLibrary::Kazoo, ReturnPosition::Tail) => {
-            "Restart the old kazoo consumer afterwards. Its `get()` returns this item for ever, because `consume()` and `release()` \
-             raise NoNodeError."
+            "The old kazoo consumer repeats this item for ever, until you restart it. Its `get()` keeps returning the item, because \
+             `consume()` and `release()` raise NoNodeError."
         }
         (ConsumerLibrary::Curator, ReturnPosition::Same) => {
-            "The old Curator consumer notices nothing. If it finishes, it deletes the item, even while another consumer has it."
+            "If the old Curator consumer finishes, it deletes the item, even while another consumer has it. It notices nothing."
         }
         (ConsumerLibrary::Curator, ReturnPosition::Tail) => {
-            "The old Curator consumer notices nothing. Even if it finishes, the item is delivered again."
+            "The item is delivered again even if the old Curator consumer finishes it. That consumer notices nothing."
         }
     }
 }
