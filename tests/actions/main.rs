@@ -31,6 +31,7 @@ mod password_guesses;
 mod plans;
 mod policy;
 mod protection;
+mod quotas;
 mod selections;
 mod transfers;
 mod undo;

@@ -13,6 +13,7 @@ pub(super) mod permissions;
 mod preview;
 mod proposed_rate;
 mod protection;
+pub(super) mod quotas;
 pub(super) mod region;
 pub(super) mod revision;
 mod tree;
@@ -23,7 +24,7 @@ use std::sync::Arc;
 
 use zooscope_changes::Payloads;
 use zooscope_cluster::Reread;
-use zooscope_model::{Revision, Tree, plan_following};
+use zooscope_model::{Revision, Tree, TreeGrowth, plan_following};
 use zooscope_protocol::action::job::{
     JobAction, JobRequest, LeftOverFilter, SelectedTree, SelectedTrees, Selection,
 };
@@ -39,6 +40,7 @@ use self::job::PlannedJob;
 use self::passwords::count_guesses_in;
 use self::permissions::{check_claims, check_plan, check_selection, needs_of, require_permission};
 use self::preview::preview;
+use self::quotas::quota_warnings;
 use self::revision::{catch_up, check_acl_version, live_revision, refresh_watchers};
 use self::tree::promise::add_promise;
 use self::tree::selection::{plan_left_over, plan_selected_trees};
@@ -126,7 +128,10 @@ pub(super) async fn plan_action(caller: &Caller, action: &Action) -> Result<Revi
             Err(refusal) => Err(refusal),
         },
         _ => {
-            let (plan, _) = make_plan(caller, &revision, &action).await?;
+            let (mut plan, _) = make_plan(caller, &revision, &action).await?;
+            let mut growth = TreeGrowth::default();
+            growth.add(&revision, &plan.work.steps);
+            plan.warnings.extend(quota_warnings(caller, &growth).await?);
             return with_requirements(caller, plan).await;
         }
     };

@@ -34,6 +34,7 @@ use super::ExecuteError;
 use super::caller::Caller;
 use super::plan::job::{JobWork, PlannedJob};
 use super::plan::permissions::require_permission;
+use super::plan::quotas::skipped_claim_warnings;
 use super::plan::region::overlap;
 use super::plan::revision::{check_live, live_revision};
 use super::plan::{make_plan, with_requirements};
@@ -86,6 +87,8 @@ impl Runner {
             return Err(ExecuteError::PlanChanged(Box::new(plan)));
         }
 
+        plan.warnings
+            .extend(skipped_claim_warnings(&reviewed.warnings));
         reservation.plan = current;
         let permit = self
             .reviews

@@ -9,6 +9,7 @@ mod job;
 mod moves;
 mod probe;
 mod promise;
+mod quotas;
 mod saved;
 mod selection;
 mod side;

@@ -30,6 +30,7 @@ mod messages;
 mod new_children;
 mod protection;
 mod put;
+mod quotas;
 mod release;
 mod released;
 mod requeue;
@@ -54,6 +55,7 @@ pub use protection::{
     application_warning, check_change, check_new_path, check_reserved, enclosing_lock,
     lock_of_member, recipe_directory,
 };
+pub use quotas::TreeGrowth;
 pub use returning_item::{is_item_away, is_item_free};
 pub use set_acl::acl_tree;
 pub use subtree::{CheckedTree, TreeLimit, deletable_tree, movable_tree};

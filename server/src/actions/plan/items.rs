@@ -7,7 +7,9 @@ use std::sync::Arc;
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use zooscope_changes::{Saving, common_ancestor, to_u32};
-use zooscope_model::{Revision, messages_warning, plan_batch, replay_warning, views};
+use zooscope_model::{
+    Revision, TreeGrowth, messages_warning, plan_batch, replay_warning, views,
+};
 use zooscope_protocol::action::job::{
     ItemPlan, Job, JobAction, JobPlan, JobRequest, Pace, SelectedItems, Selection,
 };
@@ -26,6 +28,7 @@ use super::effects::marker_directory_effect;
 use super::job::{JobItem, JobWork, MAX_SELECTED_LISTED, PlannedJob};
 use super::permissions::{check_action, check_plan};
 use super::proposed_rate::proposed_rate;
+use super::quotas::quota_warnings;
 use super::region::Region;
 use super::revision::check_children_mirrored;
 use super::tree::promise::promise_steps;
@@ -52,6 +55,7 @@ struct JobDraft {
     effects: Vec<Effect>,
     /// The steps of all items, if the job deletes them.
     deletions: Vec<Step>,
+    growth: TreeGrowth,
     saving: Saving,
 }
 
@@ -67,11 +71,22 @@ pub(super) async fn plan_item_job(
         .pace
         .limit
         .map_or(usize::MAX, |limit| limit.get() as usize);
+    let max_waiting = request
+        .pace
+        .while_below
+        .map_or(usize::MAX, |depth| depth.get() as usize);
     let selection = select(caller, &revision, &request.select, limit).await?;
 
     let (owner, planned, action) = (caller.clone(), revision.clone(), request.action.clone());
     let planning = tokio::task::spawn_blocking(move || {
-        plan_items(&owner, &planned, action, selection.targets, limit)
+        plan_items(
+            &owner,
+            &planned,
+            action,
+            selection.targets,
+            limit,
+            max_waiting,
+        )
     });
     let mut draft = planning.await.unwrap_or_else(|error| {
         tracing::error!(%error, "the planning of a job crashed");
@@ -97,13 +112,11 @@ pub(super) async fn plan_item_job(
     }
 
     let destination = origin.filter(|_| draft.action == (JobAction::Replay {}));
-    let max_waiting = request
-        .pace
-        .while_below
-        .map_or(usize::MAX, |depth| depth.get() as usize);
     let too_long = destination
         .and_then(|origin| replay_warning(&revision, origin, draft.items.len().min(max_waiting)));
     draft.warnings.extend(too_long.map(Statement::from));
+    let above_quota = quota_warnings(caller, &draft.growth).await?;
+    draft.warnings.extend(above_quota);
 
     let item_plan = ItemPlan {
         filter: match request.select {
@@ -156,18 +169,22 @@ fn check_duration(job: &Job) -> Result<(), OperationRefusal> {
     Ok(())
 }
 
+/// Plans at most `limit` items. Only the first `max_waiting` of them count against quotas, because
+/// the job moves the others when consumers have made room.
 fn plan_items(
     caller: &Caller,
     revision: &Revision,
     action: JobAction,
     targets: Vec<Target>,
     limit: usize,
+    max_waiting: usize,
 ) -> Result<JobDraft, Refusal> {
     let visibility = caller.visibility();
     let mut items = Vec::with_capacity(targets.len());
     let mut refused = Vec::new();
     let mut scope = None;
     let mut deletions = Vec::new();
+    let mut growth = TreeGrowth::default();
     let mut warnings = Vec::new();
     let mut affected_paths = BTreeSet::new();
     let mut requirements = Requirements::default();
@@ -187,6 +204,9 @@ fn plan_items(
                 affected_paths.extend(permission::affected_paths(&plan));
                 requirements.merge(&required);
                 scope = common_ancestor(scope.iter().chain([&plan.scope]));
+                if items.len() < max_waiting {
+                    growth.add(revision, &plan.work.steps);
+                }
                 if matches!(action, Action::Delete(_)) {
                     deletions.extend(plan.work.steps);
                 }
@@ -227,6 +247,7 @@ fn plan_items(
         refused,
         warnings,
         deletions,
+        growth,
         saving: Saving::default(),
     })
 }

@@ -411,14 +411,24 @@ impl Execution {
 
         let mut removals =
             RemovalMarkers::of(plan, action, &entry.audit_id, &caller.mirror.current());
-        let marker_index = has_marker.then(|| transaction.writes.len() - 1);
-        let mut result = if has_marker {
-            removals
-                .commit(session, &transaction, plan, payloads)
-                .await?
-        } else {
-            session.commit(&transaction.writes).await
+        let mut result = loop {
+            let result = if has_marker {
+                removals
+                    .commit(session, &transaction, plan, payloads)
+                    .await?
+            } else {
+                session.commit(&transaction.writes).await
+            };
+
+            match result {
+                Err(CommitError::Refused {
+                    index,
+                    source: Error::QuotaExceeded,
+                }) if transaction.skip_trial_claims(session, plan, index).await? => {}
+                result => break result,
+            }
         };
+        let marker_index = has_marker.then(|| transaction.writes.len() - 1);
 
         // If an ACL or a hard quota has refused only the marker, commit again without it. Even a
         // transaction that deletes znodes can be refused, because its own deletions make no room

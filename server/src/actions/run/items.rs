@@ -20,6 +20,7 @@ use super::transaction::{Commit, Failure, pipelined, verify_identity};
 use crate::actions::plan::batches::BatchLimits;
 use crate::actions::plan::job::JobItem;
 use crate::actions::plan::permissions::check_plan;
+use crate::actions::plan::quotas::skipped_claim_warnings;
 use crate::actions::plan::revision::fresh_revision;
 
 /// How long the job waits for the mirror to show the versions that `Touch` steps have changed.
@@ -198,7 +199,11 @@ impl<'a> ItemRunner<'a> {
 
     fn plan(&self, revision: &Revision, batch: &[&JobItem]) -> Result<Plan, Refusal> {
         let actions = batch.iter().map(|item| item.action.clone()).collect();
-        plan_batch(revision, &self.job.caller.digest_salt(), actions)
+        let mut plan = plan_batch(revision, &self.job.caller.digest_salt(), actions)?;
+
+        let reviewed = &self.job.planned.plan.warnings;
+        plan.warnings.extend(skipped_claim_warnings(reviewed));
+        Ok(plan)
     }
 
     /// Waits until the mirror shows the versions that `Touch` steps have raised. These steps run

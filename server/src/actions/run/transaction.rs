@@ -416,6 +416,56 @@ impl Transaction {
         self.steps.pop();
     }
 
+    /// Removes the trial claims below a full hard quota, after that quota has refused the write at
+    /// `refused`. Returns `false`, and changes nothing, unless that write belongs to a trial claim
+    /// and the plan has announced that it may be skipped.
+    ///
+    /// The claims are read instead. That is nearly as safe, because no consumer can create a claim
+    /// while the quota is full. Fails if one of them exists.
+    pub(super) async fn skip_trial_claims(
+        &mut self,
+        session: &SessionHandle,
+        plan: &Plan,
+        refused: usize,
+    ) -> Result<bool, Failure> {
+        let mut quotas =
+            (plan.warnings.iter()).filter_map(|warning| warning.fact()?.quota_of_skipped_claims());
+        // The plan creates nothing else below such a quota, so a directory there is for the claims.
+        let is_trial = |write: usize, quota: &ZnodePath| {
+            matches!(
+                self.step_of(plan, write),
+                Some(Step::TryLock { path } | Step::CreateDirectory { path, .. }) if path.is_within(quota)
+            )
+        };
+        let Some(quota) = quotas.find(|quota| is_trial(refused, quota)) else {
+            return Ok(false);
+        };
+        let skipped: Vec<usize> = (0..self.writes.len())
+            .filter(|write| is_trial(*write, quota))
+            .collect();
+
+        let reads = skipped.iter().filter_map(|&write| {
+            match (self.step_of(plan, write), &self.writes[write]) {
+                (Some(Step::TryLock { path }), Write::Create { .. }) => {
+                    Some(async move { (write, session.exists(path).await) })
+                }
+                _ => None,
+            }
+        });
+        let claims: Vec<_> = pipelined(reads.collect()).collect().await;
+        for (write, exists) in claims {
+            if exists? {
+                return Err(self.refusal(plan, write, &Error::NodeExists));
+            }
+        }
+
+        for write in skipped.into_iter().rev() {
+            self.writes.remove(write);
+            self.steps.remove(write);
+        }
+        Ok(true)
+    }
+
     /// Reads the planned znodes again, and fails if one has changed other than by a `Touch` step.
     pub(super) async fn verify_again(
         &self,

@@ -25,6 +25,7 @@ use crate::common_ancestor;
 use crate::draft::{Decision, TreeDraft};
 use crate::job::Part;
 use crate::probe::{Answer, DataAnswer, Probe};
+use crate::quotas::quota_warnings;
 use crate::saved::{SavedChange, SavedTransaction, ZnodeSnapshot};
 use crate::side::Side;
 use crate::unused_import::is_in_unused_import;
@@ -388,6 +389,13 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
 
         draft.effects.extend(counters.effect());
         draft.warn(counters.warning(self.builder.side.revision));
+
+        let side = &mut self.builder.side;
+        let parts = draft.job.parts.iter();
+        let parts = parts.filter(|part| part.cluster == side.cluster);
+        let changes = Vec::from_iter(parts.flat_map(|part| &part.changes));
+        let above_quota = quota_warnings(&mut side.probe, &changes).await?;
+        draft.warn(above_quota);
 
         self.warn_about_removed_children(draft);
         self.warn_about_restored_children(draft);

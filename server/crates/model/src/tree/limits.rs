@@ -1,6 +1,7 @@
 //! ZooKeeper's limits on the size of a request, by the formats of `zookeeper.jute`, and on the size
 //! of a subtree.
 
+use zooscope_protocol::action::Warning;
 use zooscope_protocol::finding::directories::QuotaUnit;
 use zooscope_protocol::{AclEntry, ZnodePath};
 
@@ -38,6 +39,26 @@ pub struct HardQuota {
     pub unit: QuotaUnit,
     pub limit: u64,
     pub used: u64,
+}
+
+impl HardQuota {
+    /// Warns if writes would exceed the limit. They add `total_growth` in the end, and one of them
+    /// adds `single_growth`: a move within the subtree adds nothing in total, but still needs room
+    /// for its first copy.
+    pub fn warning(&self, total_growth: i64, single_growth: i64) -> Option<Warning> {
+        let needed = [total_growth, single_growth]
+            .into_iter()
+            .filter(|growth| *growth > 0)
+            .map(|growth| self.used.saturating_add_signed(growth))
+            .find(|needed| *needed > self.limit)?;
+
+        Some(Warning::AboveHardQuota {
+            path: (&self.path).into(),
+            unit: self.unit,
+            limit: self.limit,
+            needed,
+        })
+    }
 }
 
 impl RequestLimit {

@@ -9,7 +9,7 @@ use crate::fact::{Excerpt, FactPath, RecipeText, Verbatim, counted, fact, worded
 use crate::finding::directories::QuotaUnit;
 use crate::text::duration::format_duration;
 use crate::tree::queue::MessageCount;
-use crate::{LockKind, SessionId, Timestamp};
+use crate::{LockKind, SessionId, Timestamp, ZnodePath};
 
 worded_fact! {
     #[code(WarningCode)]
@@ -387,6 +387,15 @@ worded_fact! {
         #[sentence(above_hard_quota(path, *unit, *limit, *needed))]
         AboveHardQuota { path: FactPath, unit: QuotaUnit, limit: u64, needed: u64 },
 
+        /// The hard quota at `path` is full or nearly full, and covers both the items that the plan
+        /// removes and their claims. ZooKeeper refuses a trial claim while that quota is full.
+        #[sentence(
+            "While the hard quota for `{path}` is full, the deletion that makes room skips the \
+             trial claim. It only reads that its items have no claim, so a consumer that claims \
+             one at that very moment still processes it."
+        )]
+        TrialClaimSkipped { path: FactPath },
+
         /// The file format does not distinguish ephemeral znodes from persistent ones.
         #[sentence(
             "Ephemeral znodes become persistent. This format does not say which znodes were \
@@ -580,6 +589,16 @@ impl Redact for ItemMessages {
             self.messages = None;
         }
         self.item.redact(reader);
+    }
+}
+
+impl Warning {
+    /// The top of the quota below which this warning allows a plan to skip its trial claims.
+    pub fn quota_of_skipped_claims(&self) -> Option<&ZnodePath> {
+        match self {
+            Self::TrialClaimSkipped { path } => path.path(),
+            _ => None,
+        }
     }
 }
 
@@ -878,7 +897,8 @@ fn above_hard_quota(path: &FactPath, unit: QuotaUnit, limit: u64, needed: u64) -
         QuotaUnit::Bytes => counted(limit, "byte"),
     };
     format!(
-        "The job may stop halfway. The hard quota for `{}` allows {limit}, and this needs {needed}.",
+        "ZooKeeper may refuse this, or stop it halfway. The hard quota for `{}` allows {limit}, and this needs {needed}. While a quota is \
+         full, the writes of clients can fail too, including the claims of consumers.",
         path.text()
     )
 }

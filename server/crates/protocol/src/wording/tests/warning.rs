@@ -301,6 +301,7 @@ fn znode_warnings() -> Vec<Warning> {
         Warning::NoUndo {
             change: IrreversibleChange::AboveHardQuota { path: path("mail") },
         },
+        Warning::TrialClaimSkipped { path: path("mail") },
         Warning::EphemeralsBecomePersistent,
         Warning::UncertainMoment {
             certainty: Certainty::Fuzzy,
