@@ -1,12 +1,16 @@
 //! The filter of a queue's items, their counts, and the actions on all that match.
 
 use harness::browser::Browser;
-use harness::zookeeper;
+use harness::job::job_request;
+use harness::queue_fixture::create_items;
+use harness::{Fixture, zookeeper};
 use serde_json::json;
+use zooscope_protocol::action::WarningCode;
+use zooscope_protocol::action::job::JobAction;
 
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
-use crate::helpers::{open_screen, wait_for_rows, wait_until_job_done};
+use crate::helpers::{open_screen, run_job, wait_for_rows, wait_until_job_done};
 
 const QUEUE: &str = "/item-filter/mail";
 const ENTRIES: &str = "/item-filter/mail/entries";
@@ -89,6 +93,42 @@ async fn tenant_is_counted_filtered_and_dead_lettered() {
     browser.click("tab-dead-letters").await;
     browser
         .wait_for_text("[data-testid=tab-dead-letters]", "2 of 2")
+        .await;
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn queue_acts_only_on_its_own_shared_dead_letters() {
+    let config = "[[dead_letter]]\nqueue = '/jobs/*'\nto = '/dead'\n";
+    let fixture = Fixture::start_with(zookeeper::options(), config).await;
+    let (console, client) = (&fixture.console, fixture.client().await);
+    for (queue, count) in [("/jobs/mail", 2), ("/jobs/sms", 3)] {
+        zookeeper::put(&client, &format!("{queue}/taken"), b"").await;
+        create_items(&client, &format!("{queue}/entries"), queue, count).await;
+        console.wait_for_items(queue, count).await;
+        console
+            .perform(&job_request(JobAction::DeadLetter {}, queue, None))
+            .await;
+    }
+    console.wait_for_items("/dead", 5).await;
+
+    for (text, warns) in [(None, true), (Some("sms"), false)] {
+        let replay = job_request(JobAction::Replay {}, "/dead", text);
+        let review = console.review(&replay).await;
+        assert_eq!(review.has_warning(WarningCode::SeveralOrigins), warns);
+    }
+
+    let browser = Browser::start().await;
+    open_screen(&browser, console, "queue?path=/jobs/mail&tab=dead-letters").await;
+    browser.wait_for_text(BAR, "Requeue 2…").await;
+    check_appearance(&browser, "shared-dead-letters").await;
+    browser.click("job-replay").await;
+    run_job(&browser).await;
+
+    zookeeper::wait_for_children(&client, "/jobs/mail/entries", 2).await;
+    zookeeper::wait_for_children(&client, "/dead", 3).await;
+    browser
+        .wait_for_text(".item-table", "No dead letters")
         .await;
     browser.close().await;
 }

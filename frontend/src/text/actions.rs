@@ -333,7 +333,7 @@ pub fn znode_and_below(below: u64) -> String {
 }
 
 // Texts about the filter of items.
-pub const ITEM_FILTER_SYNTAX: &str = "Combine words, JSON fields (tenant=acme, args.size>100, type!=sync), older:1h, newer:5m, name:, priority: and attempts:.";
+pub const ITEM_FILTER_SYNTAX: &str = "Combine words, JSON fields (tenant=acme, args.size>100, type!=sync), older:1h, newer:5m, name:, priority:, attempts: and origin:.";
 
 // Texts about dead letters.
 pub const NO_DEAD_LETTERS_BODY: &str = "Dead letters stay here until they are requeued or deleted.";

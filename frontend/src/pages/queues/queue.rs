@@ -151,18 +151,19 @@ impl Panels {
         let open_item =
             Memo::new(move |_| Some(router.query("item")).filter(|item| !item.is_empty()));
 
-        let list_in = |queue, own_tab: Tab| {
-            QueueContext::new(queue, Memo::new(move |_| tab.get() == own_tab))
+        let list_in = |queue, own_tab: Tab, origin| {
+            QueueContext::new(queue, Memo::new(move |_| tab.get() == own_tab), origin)
         };
         let is_shared = Memo::new(move |_| {
             letters.is_some_and(|letters| may_be_shared(letters, &sampled.path.read_value()))
         });
+        let origin = Signal::derive(move || is_shared.get().then(|| sampled.path.get_value()));
 
         Self {
             picture,
             slowness,
-            context: list_in(sampled, Tab::Items),
-            dead_letters: letters.map(|letters| list_in(letters, Tab::DeadLetters)),
+            context: list_in(sampled, Tab::Items, Signal::stored(None)),
+            dead_letters: letters.map(|letters| list_in(letters, Tab::DeadLetters, origin)),
             is_shared,
             is_consumed,
             tab,

@@ -44,7 +44,7 @@ mod znodes;
 pub use checks::target;
 pub use commit_marker::marker_of_plan;
 pub(crate) use dead_letter::default_directory as default_dead_letters;
-pub use dead_letter::replay_warning;
+pub use dead_letter::{origins_warning, replay_warning};
 pub(crate) use fix::fixes;
 pub use holder::unchecked_locks;
 pub(crate) use items::check_allowed;

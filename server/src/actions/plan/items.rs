@@ -8,7 +8,7 @@ use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use zooscope_changes::{Saving, common_ancestor, to_u32};
 use zooscope_model::{
-    Revision, TreeGrowth, messages_warning, plan_batch, replay_warning, views,
+    Revision, TreeGrowth, messages_warning, origins_warning, plan_batch, replay_warning, views,
 };
 use zooscope_protocol::action::job::{
     ItemPlan, Job, JobAction, JobPlan, JobRequest, Pace, SelectedItems, Selection,
@@ -234,7 +234,9 @@ fn plan_items(
     };
 
     let paths = items.iter().filter_map(|item| item.action.path());
-    warnings.splice(0..0, Statement::all(messages_warning(revision, paths)));
+    let origins = origins_warning(revision, paths.clone());
+    let of_selection = origins.into_iter().chain(messages_warning(revision, paths));
+    warnings.splice(0..0, Statement::all(of_selection));
 
     Ok(JobDraft {
         effects: Effect::of_job(&action),

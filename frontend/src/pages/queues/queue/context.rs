@@ -30,8 +30,13 @@ pub(crate) struct QueueContext {
 }
 
 impl QueueContext {
-    /// `is_listed` says whether the tab with the items of this queue is open.
-    pub(crate) fn new(sampled: SampledQueue, is_listed: Memo<bool>) -> Self {
+    /// `is_listed` says whether the tab with the items of this queue is open. With an `origin`, the
+    /// list and its actions have only the dead letters of that queue.
+    pub(crate) fn new(
+        sampled: SampledQueue,
+        is_listed: Memo<bool>,
+        origin: Signal<Option<ZnodePath>>,
+    ) -> Self {
         let SampledQueue { queue, path, .. } = sampled;
         let disabled_reason = Memo::new(move |_| match queue.read().as_ref() {
             None => Some("No queue at this path".to_owned()),
@@ -41,7 +46,7 @@ impl QueueContext {
         });
 
         // A selection belongs to the filter under which it was made.
-        let search = ItemSearch::follow(sampled, is_listed);
+        let search = ItemSearch::follow(sampled, is_listed, origin);
         let selection = ItemSelection::default();
         Effect::new(move || {
             search.filter.with(|_| ());

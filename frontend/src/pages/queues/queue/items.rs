@@ -15,10 +15,10 @@ use crate::format::{DataFormat, Level, escape_invisible, format_preview, or_unkn
 use crate::pages::queues::queue::context::{QueueContext, SelectionMode, preview_data};
 use crate::pages::queues::queue::counts::{count_by, search_notes};
 use crate::pages::queues::queue::menu::menu_button;
-use crate::pages::queues::queue::search::{FILTER_KEY, Matches};
+use crate::pages::queues::queue::search::{FILTER_KEY, Matches, filter_text};
 use crate::pages::queues::queue::selection_bar::{all_items_buttons, selection_bar};
 use crate::panels::list::{RowCount, Table, grid, load_more_rows, truncated_note};
-use crate::router::Router;
+use crate::router::{Page, Router};
 use crate::state::Stream;
 use crate::text;
 
@@ -40,7 +40,7 @@ struct ItemTable {
 pub(super) struct ListPage {
     pub(super) queue: StoredValue<ZnodePath>,
     pub(super) open_item: Memo<Option<String>>,
-    /// Whether the list may have the dead letters of other queues.
+    /// Whether the directory may also have the dead letters of other queues, which are not listed.
     pub(super) is_shared: Memo<bool>,
 }
 
@@ -125,7 +125,7 @@ pub(super) fn item_list(context: QueueContext, page: ListPage, has_dead_letters:
     view! {
         {when(move || page.is_shared.get(), move || shared_note(context))}
         {search_notes(search)}
-        <div class="item-counts">{count_by(search, (!has_dead_letters).then(|| context.path.get_value()))} {all_items_buttons(context, page.is_shared)}</div>
+        <div class="item-counts">{count_by(search, (!has_dead_letters).then(|| context.path.get_value()))} {all_items_buttons(context)}</div>
         {selection_bar(context)}
         {dynamic(list)}
         {dynamic(move || truncated_note(count()))}
@@ -135,10 +135,11 @@ pub(super) fn item_list(context: QueueContext, page: ListPage, has_dead_letters:
 
 fn shared_note(context: QueueContext) -> AnyView {
     let directory = context.path.with_value(ToString::to_string);
+    let href = expect_context::<Router>().href(Page::Queue(directory.clone()));
     view! {
-        <p class="item-note warn" data-testid="shared-dead-letters">
-            <code>{directory}</code>
-            " may also hold the dead letters of other queues. The list, its counts and its actions include them."
+        <p class="item-note" data-testid="shared-dead-letters">
+            <a class="link" href=href><code>{directory}</code></a>
+            " may also hold the dead letters of other queues. This list and its actions leave them out."
         </p>
     }
     .into_any()
@@ -147,11 +148,14 @@ fn shared_note(context: QueueContext) -> AnyView {
 /// Renders the placeholder for a filter without rows. It says that nothing matches only if the
 /// server has decided every item.
 fn no_matching_items(context: QueueContext) -> AnyView {
+    let router = expect_context::<Router>();
     let search = context.search;
     let has_failed = Memo::new(move |_| search.error().is_some());
     let is_exact = Memo::new(move |_| search.matches.get().map(Matches::is_exact));
 
     dynamic(move || match is_exact.get() {
+        // Without a typed filter, the list is that of a shared directory of dead letters.
+        Some(true) if filter_text(router).is_empty() => empty_queue(true),
         Some(true) => no_matches(FILTER_KEY),
         Some(false) => empty_state(
             Icon::SEARCH,

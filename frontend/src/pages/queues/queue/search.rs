@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
+use zooscope_protocol::ZnodePath;
 use zooscope_protocol::action::operation::{Operation, OperationState};
 use zooscope_protocol::api::ItemPage;
 use zooscope_protocol::api::request::QueueItemsRequest;
@@ -74,8 +75,13 @@ impl Matches {
 }
 
 impl ItemSearch {
-    /// Searches the queue while `is_listed` says that its items are on the screen.
-    pub(super) fn follow(sampled: SampledQueue, is_listed: Memo<bool>) -> Self {
+    /// Searches the queue while `is_listed` says that its items are on the screen. With an
+    /// `origin`, only the dead letters of that queue match.
+    pub(super) fn follow(
+        sampled: SampledQueue,
+        is_listed: Memo<bool>,
+        origin: Signal<Option<ZnodePath>>,
+    ) -> Self {
         let router = expect_context::<Router>();
         let clock = expect_context::<Stream>().clock;
         let is_live = move || clock.moment.get().is_none() && clock.files().is_none();
@@ -104,7 +110,15 @@ impl ItemSearch {
         });
 
         let filter = Memo::new(move |_| {
-            Some(filter_text(router)).filter(|text| is_listed.get() && !text.is_empty())
+            let typed = filter_text(router);
+            let text = match origin.get() {
+                Some(queue) if queue.as_str().contains(char::is_whitespace) => {
+                    format!("{typed} origin:\"{queue}\"")
+                }
+                Some(queue) => format!("{typed} origin:{queue}"),
+                None => typed,
+            };
+            Some(text.trim().to_owned()).filter(|text| is_listed.get() && !text.is_empty())
         });
         let question = Memo::new(move |_| {
             let request = QueueItemsRequest {

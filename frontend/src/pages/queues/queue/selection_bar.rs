@@ -75,16 +75,14 @@ fn current_scope(context: QueueContext) -> Option<Scope> {
     }
 }
 
-/// Renders the shortcuts to all items of a list without a filter. `is_shared` says that the list
-/// may have the dead letters of other queues, which then need an explicit selection.
-pub(super) fn all_items_buttons(context: QueueContext, is_shared: Memo<bool>) -> AnyView {
+/// Renders the shortcuts to all items of a list without a filter.
+pub(super) fn all_items_buttons(context: QueueContext) -> AnyView {
     let selection = context.selection;
     let has_items = context.sampled.select(|detail| !detail.items.is_empty());
     let is_offered =
         move || has_items.get() && !context.search.is_filtered() && !selection.is_all_selected();
 
-    let can_replay =
-        move || context.is_dead_letter_queue() && !is_shared.get() && selection.count() == 0;
+    let can_replay = move || context.is_dead_letter_queue() && selection.count() == 0;
     let replay = move || job_button(context, Scope::All, REPLAY_ALL, None, JobAction::Replay {});
 
     when(is_offered, move || {

@@ -1,6 +1,8 @@
 //! Moves items to a dead-letter directory and replays them. `DEAD_LETTERS` in `recipes.rs`
 //! documents the layout.
 
+use std::collections::BTreeSet;
+
 use sha2::{Digest as _, Sha256};
 use zooscope_protocol::action::refusal::DeadLetterRefusal;
 use zooscope_protocol::action::{DeadLetter, Effect, TailPosition, Warning};
@@ -9,7 +11,9 @@ use zooscope_protocol::{DeadLetterOrigin, QueueKind, Refusal, Step, Target, Znod
 
 use super::checks::{check_actions_on, expected_znode};
 use super::draft::Draft;
-use super::items::{QueuedItem, TakenPolicy, check_allowed, check_size, not_item};
+use super::items::{
+    QueuedItem, TakenPolicy, check_allowed, check_size, not_item, queue_with_items,
+};
 use super::left_out::check_mirrored;
 use super::protection::{check_new_child, check_new_path, check_reserved};
 use crate::recognize::catalog::list_bytes;
@@ -201,6 +205,24 @@ pub fn replay_warning(
     let queue = state.queue(&origin.queue);
     let is_kazoo = queue.is_some_and(|queue| queue.item_kind == MemberKind::KazooEntry);
     (is_too_long && !is_kazoo).then_some(Warning::QueueGetsTooLong)
+}
+
+/// Warns if these items are the dead letters of more than one queue.
+pub fn origins_warning<'a>(
+    state: &ClusterState,
+    items: impl Iterator<Item = &'a ZnodePath>,
+) -> Option<Warning> {
+    let origins = items.filter_map(|item| {
+        let (_, queue) = queue_with_items(state, &item.parent()?)?;
+        if queue.kind != QueueKind::DeadLetter {
+            return None;
+        }
+        let letter = state.tree.get(item)?;
+        Some(state.items(queue)?.dead_letter_origin(letter)?.queue)
+    });
+
+    let count = saturating_u32(BTreeSet::from_iter(origins).len());
+    (count > 1).then_some(Warning::SeveralOrigins { count })
 }
 
 /// Refuses an origin to which the item cannot return. The origin is not trusted, because any client

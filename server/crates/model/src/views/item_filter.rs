@@ -2,7 +2,7 @@
 //! selected.
 
 use regex::bytes::Regex;
-use zooscope_protocol::{DeadLetterOrigin, Stat, Timestamp};
+use zooscope_protocol::{DeadLetterOrigin, Stat, Timestamp, ZnodePath};
 
 use super::search::language::{
     Comparison, Place, Quantity, SearchQueryError, Subject, Term, compile, literal_pattern,
@@ -19,6 +19,7 @@ pub struct ItemFilter {
     conditions: Vec<(Quantity, Comparison)>,
     texts: Vec<TextTerm>,
     fields: Vec<FieldTerm>,
+    origins: Vec<ZnodePath>,
     taken: Option<bool>,
 }
 
@@ -88,7 +89,10 @@ impl ItemFilter {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.conditions.is_empty() && self.taken.is_none() && !self.has_text()
+        self.conditions.is_empty()
+            && self.origins.is_empty()
+            && self.taken.is_none()
+            && !self.has_text()
     }
 
     /// Whether a term looks at names or data.
@@ -122,7 +126,12 @@ impl ItemFilter {
         };
 
         let taken = self.taken.map(|taken| Ok(taken == item.is_taken()));
-        all(taken.into_iter().chain(self.conditions.iter().map(check)))
+        let origins = (self.origins.iter())
+            .map(|queue| Ok(item.origin()?.is_some_and(|origin| origin.queue == *queue)));
+        all(taken
+            .into_iter()
+            .chain(origins)
+            .chain(self.conditions.iter().map(check)))
     }
 
     /// Checks the other terms. Each message of the item must match all of them.
@@ -156,6 +165,7 @@ impl ItemFilter {
                 .push(text(place, compile(&literal_pattern(word), true)?)),
             Term::Regex(place, regex) => self.texts.push(text(place, compile(regex, false)?)),
             Term::Field(field, _) => self.fields.push(field),
+            Term::Origin(queue) => self.origins.push(queue),
             Term::Number(Quantity::Children | Quantity::Below, _)
             | Term::Path(_)
             | Term::BarePath(_)

@@ -345,6 +345,7 @@ impl SearchQuery {
                 let session = session.0.cast_unsigned();
                 self.conditions.push(owned(Operator::Equal, session.into()));
             }
+            Term::Origin(_) => return Err("this term is for dead letters".to_owned()),
             Term::Number(quantity, comparison) => {
                 self.conditions.extend(Condition::new(quantity, comparison));
             }

@@ -319,6 +319,9 @@ fn dead_letter_is_as_old_as_its_item() {
         ("mail", 0),
         ("bad", 0),
         ("name:bad", 1),
+        ("origin:/mail", 1),
+        ("origin:/mail/eu", 0),
+        ("origin:/ breaks", 0),
     ] {
         assert_eq!(filtered(&revision, filter).page.total, total, "{filter}");
     }

@@ -224,6 +224,13 @@ worded_fact! {
         #[sentence(processed_again(reason.text()))]
         ProcessedAgain { reason: Excerpt },
 
+        /// The selected dead letters share a directory, but come from `count` queues.
+        #[sentence(
+            "These dead letters come from {count} queues. To select those of one queue, use a \
+             filter such as `origin:/jobs/mail`."
+        )]
+        SeveralOrigins { count: u32 },
+
         /// Some items contain several messages. `named` lists the items with the most messages, and
         /// `more` counts the rest.
         #[sentence(several_messages(named, *more))]

@@ -4,9 +4,9 @@
 //! so it refuses a term that may mean something else than its author thinks.
 
 use regex::bytes::{Regex, RegexBuilder};
-use zooscope_protocol::SessionId;
 use zooscope_protocol::text::duration::{ParseDurationError, parse_duration};
 use zooscope_protocol::zookeeper::ids::ParseIdError;
+use zooscope_protocol::{SessionId, ZnodePath};
 
 use crate::data::fields::FieldTerm;
 use crate::data::number::Operator;
@@ -44,6 +44,8 @@ pub(crate) enum Term<'a> {
     BarePath(&'a str),
     Ephemeral,
     Owner(SessionId),
+    /// The queue from which a dead letter comes.
+    Origin(ZnodePath),
 }
 
 /// Where a text is searched for.
@@ -142,7 +144,7 @@ fn split_term(text: &str, subject: Subject) -> Result<(Term<'_>, &str), String> 
     const KEYS: [&str; 9] = [
         "path", "name", "data", "size", "children", "below", "older", "newer", "owner",
     ];
-    const ITEM_KEYS: [&str; 2] = ["priority", "attempts"];
+    const ITEM_KEYS: [&str; 3] = ["priority", "attempts", "origin"];
 
     let is_filter = subject == Subject::Items;
     match FieldTerm::split(text) {
@@ -186,6 +188,10 @@ fn split_term(text: &str, subject: Subject) -> Result<(Term<'_>, &str), String> 
         "owner" => {
             let session = SessionId::from_any_base(word);
             Term::Owner(session.ok_or_else(|| ParseIdError::SessionId.to_string())?)
+        }
+        "origin" => {
+            let queue = ZnodePath::parse(word).ok();
+            Term::Origin(queue.ok_or("write the path of a queue, such as `origin:/jobs/mail`")?)
         }
         _ if is_bare && word == "ephemeral" => Term::Ephemeral,
         _ if is_bare && !is_filter && word.starts_with('/') => {

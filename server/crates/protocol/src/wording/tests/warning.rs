@@ -174,6 +174,7 @@ fn item_warnings() -> Vec<Warning> {
         Warning::InFlightInvisible { declared: false },
         Warning::InFlightInvisible { declared: true },
         Warning::LockPathUnknown,
+        Warning::SeveralOrigins { count: 3 },
         Warning::ObservedQueue {
             queue: path("jobs"),
         },
