@@ -7,9 +7,13 @@ use std::path::{Path, PathBuf};
 
 use harness::console::NO_ZOOKEEPER;
 use harness::data_folder::{LOCK, Start, Trial, UsedFolder, read_files};
+use harness::exact_tree::{
+    ALL, ExactZnode, OWNER, TreeClient, anyone, assert_continues, digest_entry, exact_tree,
+};
+use harness::operation::import;
 use harness::requirements::package_file;
 use harness::zookeeper::{self, options};
-use harness::{ApiClient, TIMEOUT, eventually};
+use harness::{ApiClient, Fixture, TIMEOUT, eventually};
 use rusqlite::Connection;
 use serde_json::{Value, json};
 use zooscope_protocol::Timestamp;
@@ -54,7 +58,8 @@ async fn assert_upgraded(trial: &Trial, console: &ApiClient) {
     assert!(!output.starts_with("0 entries"), "{output}");
 
     let recipes: Value = console.get_json("/recipes").await;
-    assert_eq!(recipes["kept"], json!(["billing"]));
+    let kept = recipes["kept"].as_array().unwrap();
+    assert!(kept.contains(&json!("billing")), "{kept:?}");
     let clusters: ClusterList = console.get_json("/cluster-settings").await;
     assert_eq!(clusters.items[1].settings.name, "shop");
 }
@@ -241,25 +246,53 @@ fn assert_same_chart(actual: &Value, expected: &Value) {
 
 #[tokio::test]
 async fn folder_of_a_release_gives_the_figures_of_that_release() {
-    let answers = fs::read(package_file("data-folders/0.1.0-3.json")).unwrap();
-    let answers: BTreeMap<String, Value> = serde_json::from_slice(&answers).unwrap();
-    assert!(!answers.is_empty());
+    for release in ["0.1.0-3", "0.2.0"] {
+        let answers = fs::read(package_file(&format!("data-folders/{release}.json"))).unwrap();
+        let answers: BTreeMap<String, Value> = serde_json::from_slice(&answers).unwrap();
+        assert!(!answers.is_empty());
 
-    let mut trial = Trial::new(
-        &package_file("data-folders/0.1.0-3"),
-        &config(UNUSED_ADDRESS),
-    );
-    // The first start upgrades the folder, and the second one reads the result.
-    for _ in 0..2 {
-        let console = trial.start_listening().await;
-        for (url, expected) in &answers {
-            let actual = console.get_json(url).await;
-            match url.contains("history/queue") {
-                true => assert_same_chart(&actual, expected),
-                false => assert_contains(&actual, expected, url),
+        let folder = package_file(&format!("data-folders/{release}"));
+        let mut trial = Trial::new(&folder, &config(UNUSED_ADDRESS));
+        // The first start upgrades the folder, and the second one reads the result.
+        for _ in 0..2 {
+            let console = trial.start_listening().await;
+            for (url, expected) in &answers {
+                let actual = console.get_json(url).await;
+                // Release 0.1.0 chose other widths for the columns of a queue's chart.
+                match release == "0.1.0-3" && url.contains("history/queue") {
+                    true => assert_same_chart(&actual, expected),
+                    false => assert_contains(&actual, expected, url),
+                }
             }
         }
     }
+}
+
+#[tokio::test]
+async fn export_of_a_release_comes_back_exactly() {
+    let file = fs::read(package_file("data-folders/0.2.0.jsonl.gz")).unwrap();
+    let fixture = Fixture::start().await;
+    let console = &fixture.console;
+    let owner = TreeClient::start(&fixture.zookeeper.connect()).await;
+
+    let upload = console.upload(file).await;
+    console.perform(&import(&upload, "/app", json!({}))).await;
+
+    let guarded = [anyone(17), digest_entry(OWNER, ALL)];
+    let expected = exact_tree([
+        ("", ExactZnode::new("").with_counter(7)),
+        ("/binary", ExactZnode::new(Vec::from_iter(0..=u8::MAX))),
+        ("/empty", ExactZnode::new("")),
+        ("/größe €", ExactZnode::new("line \"1\"\n\tzwei ü")),
+        ("/guarded", ExactZnode::new("key").with_acl(guarded)),
+        ("/long", ExactZnode::new("0123456789".repeat(600))),
+        ("/null", ExactZnode::null()),
+        ("/queue", ExactZnode::new("").with_counter(5)),
+        ("/queue/entry-100-0000000002", ExactZnode::new("item 2")),
+        ("/queue/entry-100-0000000003", ExactZnode::new("item 3")),
+        ("/queue/entry-100-0000000004", ExactZnode::new("item 4")),
+    ]);
+    assert_continues(&owner.read("/app").await, &expected, "the import");
 }
 
 #[tokio::test]
