@@ -4,15 +4,17 @@
 use std::path::Path;
 
 use harness::console::{FILES_CLUSTER, run_command_with_env};
-use harness::exact_tree::{ALL, ExactZnode, OWNER, TreeClient, digest_entry, exact_tree};
+use harness::exact_tree::{
+    ALL, ExactZnode, OWNER, TreeClient, anyone, assert_continues, digest_entry, exact_tree,
+};
 use harness::operation::{import, transfer};
 use harness::zookeeper::{Options, options, put, walk};
 use harness::{Console, Fixture, ObjectState, data_directory};
 use serde_json::{Value, json};
-use zookeeper_client::Client;
-use zooscope_protocol::action::{EffectCode, SetData, WarningCode};
+use zookeeper_client::{Acls, Client};
+use zooscope_protocol::action::{EffectCode, SetAcl, SetData, WarningCode};
 use zooscope_protocol::cluster::files::{Certainty, FilesSummary};
-use zooscope_protocol::{Action, Bytes, RefusalCode, Zxid};
+use zooscope_protocol::{AclEntry, Action, Bytes, RefusalCode, Zxid};
 
 use crate::moves::{put_all, values};
 
@@ -407,4 +409,86 @@ async fn export_of_files_records_how_certain_its_moment_is() {
             .await;
         assert_eq!(review.has_warning(WarningCode::UncertainMoment), !is_exact);
     }
+}
+
+/// Replaces the first ACL of a znode, and returns the request for the undo.
+async fn set_acl(console: &Console, path: &str, acl: Vec<AclEntry>) -> Value {
+    let action = Action::SetAcl(SetAcl {
+        target: console.wait_for_target(path).await,
+        acl_version: 0,
+        acl,
+    });
+    console.perform(&action).await
+}
+
+#[tokio::test]
+async fn one_import_restores_znodes_with_tightened_acls() {
+    const READ_AND_ADMIN: u32 = 17;
+
+    let fixture = Fixture::start().await;
+    let (console, client) = (&fixture.console, fixture.client().await);
+    let trees = TreeClient::start(&fixture.zookeeper.connect()).await;
+
+    // The directory `narrow` is the twin: its old ACL allows less than its new one.
+    let tree = exact_tree([
+        ("", ExactZnode::new("good")),
+        ("/deleted", ExactZnode::new("good")),
+        ("/edited", ExactZnode::new("good")),
+        ("/narrow", ExactZnode::new("good")),
+    ]);
+    trees.write("/app", &tree).await;
+    set_acl(console, "/app/narrow", vec![anyone(READ_AND_ADMIN)]).await;
+    let exported = trees.read("/app").await;
+    let upload = console.upload(console.export("test", "/app").await).await;
+
+    let open = Acls::anyone_all();
+    client.set_acl("/app/narrow", &open, None).await.unwrap();
+    client.delete("/app/deleted", None).await.unwrap();
+    for path in ["/app/edited", "/app/narrow", "/app/surplus"] {
+        put(&client, path, b"bad").await;
+    }
+    trees.wait_for_mirror(console).await;
+    for path in ["/app/edited", "/app"] {
+        set_acl(console, path, vec![anyone(READ_AND_ADMIN)]).await;
+    }
+    let damaged = trees.read("/app").await;
+
+    let options = json!({"different": "replace", "surplus": "delete"});
+    let review = console.review(&import(&upload, "/app", options)).await;
+    assert!(review.promises_undo());
+    let undo = console.run(&review).await;
+    assert_continues(&trees.read("/app").await, &exported, "the import");
+
+    trees.wait_for_mirror(console).await;
+    console.perform(&undo).await;
+    assert_continues(&trees.read("/app").await, &damaged, "its undo");
+}
+
+#[tokio::test]
+async fn znode_that_was_saved_for_its_acl_returns_with_it() {
+    let fixture = Fixture::start().await;
+    let (console, client) = (&fixture.console, fixture.client().await);
+    let trees = TreeClient::start(&fixture.zookeeper.connect()).await;
+
+    let local = AclEntry {
+        scheme: "ip".into(),
+        id: "127.0.0.0/8".into(),
+        permissions: ALL,
+    };
+    let acl = vec![local, digest_entry(OWNER, ALL)];
+    let secret = ExactZnode::new("password").with_acl(&*acl);
+    trees.write("/secret", &exact_tree([("", secret)])).await;
+
+    let undo = set_acl(console, "/secret", acl[..1].to_vec()).await;
+    let audit_id = undo["audit_id"].as_str().unwrap();
+    let url = format!("/clusters/test/saved?audit_id={audit_id}");
+    let upload = console.upload(console.download(&url).await).await;
+    client.delete("/secret", None).await.unwrap();
+
+    let review = console.review(&import(&upload, "/secret", json!({}))).await;
+    assert!(review.has_warning(WarningCode::CreatedWithoutData));
+    console.run(&review).await;
+
+    let empty = exact_tree([("", ExactZnode::new("").with_acl(acl))]);
+    assert_continues(&trees.read("/secret").await, &empty, "the import");
 }

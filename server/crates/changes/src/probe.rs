@@ -44,6 +44,10 @@ pub trait Probe: Send {
         path: &ZnodePath,
     ) -> impl Future<Output = Result<DirectoryRights, Refusal>> + Send;
 
+    /// Makes [`Self::directory_rights`] return these rights from now on, because the plan replaces
+    /// the ACL of the znode before all its other changes.
+    fn assume_rights(&mut self, path: &ZnodePath, rights: DirectoryRights);
+
     /// Whether a znode with this ACL would grant a permission to the console. `None` if there is no
     /// way to find out.
     fn grants(

@@ -478,8 +478,8 @@ impl<P: Probe> UndoCheck<'_, P> {
             return Ok(Some(is_granted));
         }
 
-        // Both ACLs of the directory must allow the write. The undo is planned while the new ACL is
-        // in effect, but it restores the old ACL before it writes.
+        // The undo is planned while the new ACL of the directory is in effect, so that ACL must
+        // allow the write. So must the ACL under which the job writes, which the undo restores.
         if let Some(acl) = self.new_acls.get(directory)
             && self.probe.grants(acl, permission).await? == Some(false)
         {

@@ -3,6 +3,7 @@
 //! Paths are those in the target, unless their name says otherwise. A *surplus* znode is one that
 //! exists only in the target.
 
+mod acl_order;
 mod deletions;
 mod input;
 mod merges;
@@ -29,6 +30,7 @@ pub use self::input::{
     TransferSource,
 };
 
+use self::acl_order::widened_rights;
 use self::deletions::{check_deletable, deletes_inside_lock, deletions};
 use self::merges::check_merges;
 use crate::acl::Acl;
@@ -61,9 +63,14 @@ struct TransferPlanner<'a, P> {
     draft: TreeDraft,
     /// The changes that create znodes or replace their data, with parents before children.
     writes: Vec<Change>,
-    /// The changes that replace ACLs. They run last, and children first, because a new ACL may take
-    /// permissions away from the console.
-    acl_changes: Vec<Change>,
+    /// The ACL changes that only add to the console's permissions. They run first, because the
+    /// other changes may need these permissions.
+    first_acls: Vec<Change>,
+    /// The other ACL changes. They run last, and children first, because they may take permissions
+    /// away from the console.
+    last_acls: Vec<Change>,
+    /// The new znodes whose data the file lacks.
+    without_data: Vec<ZnodePath>,
     /// The deletions of the znodes that exist only in the target.
     surplus: Vec<Change>,
     own_acls: BTreeSet<ZnodePath>,
@@ -86,6 +93,7 @@ pub async fn plan_transfer<'a, P: Probe>(
     planner.warn_about_source();
 
     planner.prefetch_source_acls().await?;
+    planner.prefetch_replaced_acls().await?;
     planner.plan_parents().await?;
     planner.plan_writes().await?;
     planner.plan_surplus()?;
@@ -117,7 +125,9 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
             keeps_acls: request.acls == AclSource::Source && has_acls,
             draft: TreeDraft::new(input.kind.job_action(), request.to.clone()),
             writes: Vec::new(),
-            acl_changes: Vec::new(),
+            first_acls: Vec::new(),
+            last_acls: Vec::new(),
+            without_data: Vec::new(),
             surplus: Vec::new(),
             own_acls: BTreeSet::new(),
             unequal: HashSet::new(),
@@ -172,6 +182,18 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         source.probe.prefetch_acls(paths.collect()).await
     }
 
+    async fn prefetch_replaced_acls(&mut self) -> Result<(), Refusal> {
+        if self.request.different == DifferentZnodes::Keep {
+            return Ok(());
+        }
+
+        let differences = self.compared.differences.iter();
+        let replaced = differences
+            .filter(|it| matches!(it.kind, DifferenceKind::Acl | DifferenceKind::DataAndAcl));
+        let paths = replaced.map(|difference| difference.path.clone()).collect();
+        self.target.side.probe.prefetch_acls(paths).await
+    }
+
     /// Creates the missing ancestors of the target.
     async fn plan_parents(&mut self) -> Result<(), Refusal> {
         let tree = &self.target.side.revision.tree;
@@ -219,7 +241,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
                     self.leave_out(path, TreeRefusal::TargetDiffers { path: path.into() });
                 }
                 _ => match self.decide_replacement(difference).await? {
-                    Decision::Write(changes) => self.add_replacement(changes),
+                    Decision::Write(changes) => self.add_replacement(changes).await?,
                     Decision::LeaveOut(refusal) => self.leave_out(path, refusal),
                 },
             }
@@ -257,13 +279,24 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         }
     }
 
-    fn add_replacement(&mut self, changes: Vec<Change>) {
+    async fn add_replacement(&mut self, changes: Vec<Change>) -> Result<(), Refusal> {
+        let probe = &mut self.target.side.probe;
+
         for change in changes {
-            match change.kind {
-                ChangeKind::SetAcl { .. } => self.acl_changes.push(change),
-                _ => self.writes.push(change),
+            let ChangeKind::SetAcl { acl, .. } = &change.kind else {
+                self.writes.push(change);
+                continue;
+            };
+
+            match widened_rights(probe, &change.path, acl).await? {
+                Some(rights) => {
+                    probe.assume_rights(&change.path, rights);
+                    self.first_acls.push(change);
+                }
+                None => self.last_acls.push(change),
             }
         }
+        Ok(())
     }
 
     async fn decide_new(&mut self, path: &ZnodePath) -> Result<Decision, Refusal> {
@@ -278,11 +311,15 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
 
         let parent = path.parent().unwrap_or_default();
         let inherited = self.target.acl_of(&parent).await?;
-        let acl = if self.keeps_acls && !self.is_placeholder(path) {
-            let acl = self.source_acl(path).await?;
-            acl.ok_or_else(|| source_acl_unknown(path))
-        } else {
-            inherited.clone().ok_or_else(|| parent_acl_unknown(&parent))
+        let is_placeholder = self.is_placeholder(path);
+        let source_acl = match self.keeps_acls {
+            true => self.source_acl(path).await?,
+            false => None,
+        };
+        let acl = match source_acl {
+            Some(acl) => Ok(acl),
+            None if self.keeps_acls && !is_placeholder => Err(source_acl_unknown(path)),
+            None => inherited.clone().ok_or_else(|| parent_acl_unknown(&parent)),
         };
 
         let (data, acl) = match (self.source_data(path), acl) {
@@ -299,6 +336,9 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
             change.source = self.source_of(path, self.keeps_acls).await?;
             if has_own_acl {
                 self.own_acls.insert(path.clone());
+            }
+            if is_placeholder && self.source.file().is_some_and(|file| file.has_acls) {
+                self.without_data.push(path.clone());
             }
         }
         Ok(decision)
@@ -392,7 +432,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         })))
     }
 
-    /// Returns whether the imported file only implies this znode, as the parent of other znodes.
+    /// Returns whether the imported file has this znode only as a parent, or for its ACL.
     fn is_placeholder(&self, path: &ZnodePath) -> bool {
         let Some(file) = self.source.file() else {
             return false;
@@ -652,7 +692,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         let mut effects = vec![Effect::TargetWritten {
             created,
             edited: count(Permission::SetData),
-            acls: to_u32(self.acl_changes.len()),
+            acls: to_u32(self.first_acls.len() + self.last_acls.len()),
             deleted: to_u32(self.surplus.len()),
         }];
         if created > 0 {
@@ -660,6 +700,13 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
             effects.push(Effect::RestoredAsPersistent);
         }
         self.draft.effects.splice(0..0, effects);
+
+        if let Some(first) = self.without_data.first() {
+            self.draft.warn([Warning::CreatedWithoutData {
+                first: first.into(),
+                count: to_u32(self.without_data.len()),
+            }]);
+        }
 
         let reveals_secret = |write: &&Change| {
             let has_data = write.new_data().is_some_and(|data| data.len() > 0);
@@ -684,9 +731,10 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
     /// Checks the changes as a whole, and puts them in the order of execution. `moved` contains the
     /// deletions at the source of a move.
     async fn finish(mut self, mut moved: Vec<Change>) -> Result<TransferDraft, Refusal> {
-        let mut changes = std::mem::take(&mut self.writes);
+        let mut changes = std::mem::take(&mut self.first_acls);
+        changes.append(&mut self.writes);
         changes.append(&mut self.surplus);
-        changes.extend(self.acl_changes.drain(..).rev());
+        changes.extend(self.last_acls.drain(..).rev());
 
         self.note_protected(&changes)?;
         if changes.is_empty() && moved.is_empty() {

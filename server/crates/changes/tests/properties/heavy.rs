@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree as _;
 use proptest::test_runner::TestRunner;
-use zooscope_changes::{Acl, DELETE, TransferKind, TreeDraft};
+use zooscope_changes::{Acl, CREATE, DELETE, TransferKind, TreeDraft};
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::action::{AclSource, DifferentZnodes, SurplusZnodes, Warning};
 
@@ -97,16 +97,19 @@ proptest! {
 }
 
 #[test]
-fn promise_needs_the_old_acl_of_a_directory_too() {
-    // The copy gives the target an open ACL, but the undo restores the old ACL before it deletes
-    // the new child.
-    for (old_acl, is_promised) in [
-        (AclKind::Without(DELETE), false),
-        (AclKind::ConsoleOnly, true),
+fn wider_acl_is_set_first_and_undone_last() {
+    // The copy gives the target an open ACL. Under the old one, the copy could not create the
+    // child, or its undo could not delete it.
+    for old_acl in [
+        AclKind::Without(CREATE),
+        AclKind::Without(DELETE),
+        AclKind::ConsoleOnly,
     ] {
         let trial = Trial::of_transfer(Scenario::copy_of_one_child(old_acl)).unwrap();
 
-        assert_eq!(!trial.draft.rules_out_undo(), is_promised);
+        assert!(trial.draft.excluded.is_empty() && trial.execution.refused.is_none());
+        trial.assert_source_arrived();
+        assert!(!trial.draft.rules_out_undo());
         trial.assert_promise_is_kept();
     }
 }

@@ -189,7 +189,7 @@ impl<'a> Mirrored<'a> {
             cluster: self.name,
             revision: &self.revision,
             access: &Unrestricted,
-            probe: MemoryProbe(self.ensemble),
+            probe: MemoryProbe::new(self.ensemble),
         }
     }
 

@@ -11,7 +11,19 @@ use zooscope_protocol::{AclEntry, Refusal, Stat, ZnodePath};
 use crate::ensemble::{Ensemble, grants};
 
 #[derive(Debug)]
-pub(crate) struct MemoryProbe<'a>(pub(crate) &'a Ensemble);
+pub(crate) struct MemoryProbe<'a> {
+    ensemble: &'a Ensemble,
+    assumed_rights: HashMap<ZnodePath, DirectoryRights>,
+}
+
+impl<'a> MemoryProbe<'a> {
+    pub(crate) fn new(ensemble: &'a Ensemble) -> Self {
+        Self {
+            ensemble,
+            assumed_rights: HashMap::new(),
+        }
+    }
+}
 
 impl Probe for MemoryProbe<'_> {
     fn limit(&self) -> RequestLimit {
@@ -23,7 +35,7 @@ impl Probe for MemoryProbe<'_> {
     }
 
     async fn acl(&mut self, path: &ZnodePath) -> Result<AclAnswer, Refusal> {
-        Ok(self.0.acl(path))
+        Ok(self.ensemble.acl(path))
     }
 
     async fn data_hashes(
@@ -31,7 +43,7 @@ impl Probe for MemoryProbe<'_> {
         znodes: &[(ZnodePath, i32)],
     ) -> Result<HashMap<ZnodePath, DataAnswer>, Refusal> {
         let read = |(path, _): &(ZnodePath, i32)| {
-            let answer = match self.0.data(path) {
+            let answer = match self.ensemble.data(path) {
                 Answer::Found(data, stat) => Answer::Found(data_hash(data.as_deref()), stat),
                 Answer::Missing => Answer::Missing,
                 Answer::Forbidden => Answer::Forbidden,
@@ -42,7 +54,7 @@ impl Probe for MemoryProbe<'_> {
     }
 
     async fn children(&mut self, path: &ZnodePath) -> Result<Vec<(ZnodePath, Stat)>, Refusal> {
-        let below = self.0.subtree(path);
+        let below = self.ensemble.subtree(path);
         let children = below.filter(|(child, _)| child.depth() == path.depth() + 1);
         Ok(children
             .map(|(child, znode)| (child.clone(), znode.stat))
@@ -50,7 +62,10 @@ impl Probe for MemoryProbe<'_> {
     }
 
     async fn directory_rights(&mut self, path: &ZnodePath) -> Result<DirectoryRights, Refusal> {
-        let Some(znode) = self.0.znodes.get(path) else {
+        if let Some(rights) = self.assumed_rights.get(path) {
+            return Ok(*rights);
+        }
+        let Some(znode) = self.ensemble.znodes.get(path) else {
             return Ok(DirectoryRights::default());
         };
 
@@ -61,16 +76,20 @@ impl Probe for MemoryProbe<'_> {
         Ok(DirectoryRights { create, delete })
     }
 
+    fn assume_rights(&mut self, path: &ZnodePath, rights: DirectoryRights) {
+        self.assumed_rights.insert(path.clone(), rights);
+    }
+
     async fn grants(&mut self, acl: &[AclEntry], permission: u32) -> Result<Option<bool>, Refusal> {
         Ok(Some(grants(acl, permission)))
     }
 
     async fn unknown_scheme(&mut self, acl: &[AclEntry]) -> Result<Option<String>, Refusal> {
-        Ok(self.0.unknown_scheme(acl).map(str::to_owned))
+        Ok(self.ensemble.unknown_scheme(acl).map(str::to_owned))
     }
 
     async fn hard_quotas(&mut self, scope: &ZnodePath) -> Result<Vec<HardQuota>, Refusal> {
-        let Some(quota) = &self.0.quota else {
+        let Some(quota) = &self.ensemble.quota else {
             return Ok(Vec::new());
         };
 
@@ -87,7 +106,7 @@ impl Probe for MemoryProbe<'_> {
             path: path.clone(),
             unit: quota.unit,
             limit: quota.limit,
-            used: self.0.quota_usage(),
+            used: self.ensemble.quota_usage(),
         }])
     }
 }

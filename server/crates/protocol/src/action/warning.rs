@@ -421,6 +421,13 @@ worded_fact! {
         )]
         FileWithoutAcls,
 
+        /// The file has these znodes only as parents, or for their ACLs.
+        #[sentence(
+            "Znodes whose data is not in the file are created empty: {count} in all, beginning \
+             with `{first}`. If their ACL is not in the file either, they get their parent's."
+        )]
+        CreatedWithoutData { first: FactPath, count: u32 },
+
         #[sentence(
             "The ACLs of existing znodes were not compared, because there are too many. They stay \
              as they are."

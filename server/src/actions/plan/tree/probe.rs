@@ -150,6 +150,10 @@ impl Probe for ZooKeeperProbe {
         Ok(rights)
     }
 
+    fn assume_rights(&mut self, path: &ZnodePath, rights: DirectoryRights) {
+        self.directories.insert(path.clone(), rights);
+    }
+
     async fn grants(&mut self, acl: &[AclEntry], permission: u32) -> Result<Option<bool>, Refusal> {
         if self.names_console(acl, permission) {
             return Ok(Some(true));

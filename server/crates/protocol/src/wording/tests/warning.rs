@@ -308,6 +308,10 @@ fn znode_warnings() -> Vec<Warning> {
             certainty: Certainty::Fuzzy,
         },
         Warning::FileWithoutAcls,
+        Warning::CreatedWithoutData {
+            first: path("mail"),
+            count: 2,
+        },
         Warning::AclsNotCompared,
         Warning::ConsoleLosesAccess { permissions: 1 },
         Warning::ConsoleLosesAccess { permissions: 16 },
