@@ -8,6 +8,7 @@
 mod archive;
 mod entry;
 mod filter;
+mod jobs;
 mod outcomes;
 mod redact;
 mod snapshot;
@@ -43,7 +44,7 @@ use zooscope_protocol::{
 };
 
 pub use entry::{ALL_CLUSTERS, Author, new_action};
-pub use filter::{Filter, OutcomeFilter};
+pub use filter::{Filter, Listed, OutcomeFilter};
 pub use store::recovery::{is_set_aside_pending, request_set_aside, was_damage_reported};
 pub(crate) use store::{FILE, SCHEMA};
 pub use verify::{ExpectedEntry, VerifiedLog, VerifyError, verify};
@@ -515,14 +516,17 @@ impl AuditLog {
         result
     }
 
-    /// Adds an outcome to events that were interrupted by a crash of the server.
+    /// Adds an outcome to events and jobs that were interrupted by a crash of the server.
     pub async fn close_open_events(&self) -> Result<(), AuditError> {
         let sql = "SELECT * FROM log AS intent WHERE phase = 'intent' AND plan IS NULL AND NOT EXISTS (
                        SELECT 1 FROM log WHERE audit_id = intent.audit_id AND seq > intent.seq) ORDER BY seq";
         for event in self.query(sql, ()).await? {
             let change = event.detail.clone().map(Box::new);
-            let detail = AuditDetail::Interrupted { change };
-            self.record_outcome(&event, AuditOutcome::Unknown, Some(detail.into()), None)
+            let (outcome, detail) = match event.job {
+                Some(_) => (AuditOutcome::Incomplete, AuditDetail::JobInterrupted),
+                None => (AuditOutcome::Unknown, AuditDetail::Interrupted { change }),
+            };
+            self.record_outcome(&event, outcome, Some(detail.into()), None)
                 .await?;
         }
 
@@ -542,7 +546,11 @@ impl AuditLog {
                 .into(),
         );
 
-        let sql = format!("SELECT * FROM log WHERE {condition} ORDER BY seq DESC LIMIT ?");
+        let columns = match filter.listed {
+            Listed::Actions => jobs::action_columns(),
+            Listed::Entries | Listed::Transactions => "*".to_owned(),
+        };
+        let sql = format!("SELECT {columns} FROM log WHERE {condition} ORDER BY seq DESC LIMIT ?");
         let mut items = self.query(&sql, rusqlite::params_from_iter(values)).await?;
         let has_more = items.len() > limit;
         items.truncate(limit);
@@ -551,6 +559,7 @@ impl AuditLog {
         Ok(AuditPage { items, next })
     }
 
+    /// Returns the entries of an action and its saved znodes, without the field `job`.
     pub async fn action(&self, audit_id: &str) -> Result<Option<AuditAction>, AuditError> {
         let sql = format!(
             "SELECT * FROM log WHERE audit_id = ? ORDER BY seq LIMIT {MAX_ENTRIES_PER_ACTION}"
@@ -571,17 +580,8 @@ impl AuditLog {
             audit_id: audit_id.to_owned(),
             lines,
             snapshots,
+            job: None,
         }))
-    }
-
-    /// Returns the outcomes of a job's successful transactions that have saved znodes before
-    /// changing them, newest first.
-    pub async fn job_transactions(&self, job: &str) -> Result<Vec<AuditEntry>, AuditError> {
-        let sql = "SELECT * FROM log WHERE outcome = 'done'
-                       AND audit_id IN (SELECT audit_id FROM log WHERE phase = 'intent' AND job = ?)
-                       AND EXISTS (SELECT 1 FROM log AS saved WHERE saved.audit_id = log.audit_id AND saved.images IS NOT NULL)
-                   ORDER BY seq DESC";
-        self.query(sql, [job.to_owned()]).await
     }
 
     /// Returns the undos of an action, oldest first. Each has its newest intent, and its outcome if
@@ -590,7 +590,7 @@ impl AuditLog {
         &self,
         audit_id: &str,
     ) -> Result<Vec<(AuditEntry, Option<AuditOutcome>)>, AuditError> {
-        let sql = "SELECT * FROM log WHERE audit_id IN (SELECT audit_id FROM log WHERE undoes = ?)
+        let sql = "SELECT * FROM log WHERE audit_id IN (SELECT audit_id FROM log WHERE undoes = ? AND plan IS NOT NULL)
                    AND phase IN ('intent', 'outcome') ORDER BY seq";
 
         let mut undos = BTreeMap::new();

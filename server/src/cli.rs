@@ -163,7 +163,7 @@ pub(crate) enum Command {
     ///
     /// Exits with 4 if znodes are left out. Needs a running console.
     Undo {
-        /// The ID of the action in the audit log.
+        /// The ID of the action in the audit log. Any entry of a job stands for the whole job.
         #[arg(required_unless_present = "job")]
         audit_id: Option<String>,
         /// The digest of a job, as `import`, `copy` and `rm` print it.

@@ -85,7 +85,8 @@ async fn job_keeps_its_limit_and_rate_and_logs_its_progress() {
         .rev()
         .map(|entry| json!(entry.detail).to_string())
         .collect();
-    assert_eq!(sentences.len(), 3);
+    assert_eq!(sentences.len(), 4);
+    assert!(sentences[3].contains("12 of 12 done"), "{sentences:?}");
     for (sentence, done) in sentences.iter().zip([5, 10, 12]) {
         assert!(
             sentence.contains(&format!("{done} of its 12 items")),

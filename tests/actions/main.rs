@@ -7,6 +7,7 @@
 mod acls;
 mod actions;
 mod audit;
+mod audited_jobs;
 mod backups;
 mod bad_input;
 mod command_line;

@@ -13,7 +13,7 @@ use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::{Action, Outcome, Target};
 
 use crate::appearance::check_appearance;
-use crate::helpers::open_screen;
+use crate::helpers::{open_screen, run_job};
 
 const ROW: &str = "[data-testid=audit-row]";
 const ENTRY: &str = "[data-testid=entry-page]";
@@ -143,7 +143,7 @@ async fn filter_entries(browser: &Browser, console: &Console, first: &str, secon
     browser.wait_for_attributes(ROW, "data-id", &[first]).await;
     browser.press_key(Key::Escape).await;
     browser
-        .click_selector(".audit-filters .segment:nth-child(3)")
+        .click_selector("[data-testid=audit-outcome] [value=refused]")
         .await;
     browser
         .wait_for_attributes(ROW, "data-outcome", &["refused"])
@@ -187,6 +187,47 @@ async fn assert_export_is_filtered(browser: &Browser, console: &Console) {
         "{exported:#?}"
     );
     assert_eq!(exported[0].cluster, CLUSTER);
+}
+
+#[tokio::test]
+async fn job_is_one_row_and_is_undone_whole() {
+    let fixture = Fixture::start().await;
+    let browser = Browser::start().await;
+    let (console, client) = (&fixture.console, fixture.client().await);
+
+    // The data of these znodes takes two transactions.
+    for path in ["/archive/january", "/archive/march"] {
+        zookeeper::put(&client, path, &vec![b'x'; 300_000]).await;
+    }
+    console.wait_for_znode("/archive/march").await;
+    console
+        .run(&console.review_deletion("/archive").await)
+        .await;
+
+    open_screen(&browser, console, "audit?kind=delete_tree").await;
+    browser
+        .wait_for_texts(ROW, &["Delete subtree", "/archive", "3 of 3 done"])
+        .await;
+    assert_eq!(browser.count(ROW).await, 1);
+    check_appearance(&browser, "audit-jobs").await;
+
+    browser.click_selector(ROW).await;
+    browser
+        .wait_for_count("[data-testid=job-transaction]", 2)
+        .await;
+    check_appearance(&browser, "audit-job").await;
+
+    browser.click("job-transaction").await;
+    browser
+        .wait_for_text(ENTRY, "part of a job with 2 transactions")
+        .await;
+    assert_eq!(browser.count("[data-testid=restore-button]").await, 0);
+    check_appearance(&browser, "audit-job-transaction").await;
+
+    browser.click("undo-job").await;
+    run_job(&browser).await;
+    zookeeper::wait_for_children(&client, "/archive", 2).await;
+    browser.close().await;
 }
 
 #[tokio::test]

@@ -316,7 +316,7 @@ async fn older_audit_entries_load_after_a_filter_change() {
     })
     .await;
     browser
-        .click_selector(".audit-filters .segment:nth-child(2)")
+        .click_selector("[data-testid=audit-outcome] [value=done]")
         .await;
     deliver_response(&browser).await;
     browser.script(SCROLL_TO_END).await;

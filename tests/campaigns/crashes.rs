@@ -18,7 +18,7 @@ use harness::{Console, Fixture, confirmation, eventually};
 use zookeeper_client::{Client, Error};
 use zooscope_protocol::Action;
 use zooscope_protocol::action::Restore;
-use zooscope_protocol::action::audit::{AuditEntry, AuditOutcome};
+use zooscope_protocol::action::audit::{AuditEntry, AuditKind, AuditOutcome};
 use zooscope_protocol::action::job::JobAction;
 
 /// The failpoints, in the order in which an execution reaches them. `in_flight` kills the process
@@ -259,7 +259,10 @@ async fn crash(fixture: &mut Fixture, round: u32) {
     // The audit log agrees with the tree.
     let in_queue = |path: &str| path == queue || path.starts_with(&format!("{queue}/"));
     let done = entries.iter().filter(|entry| {
-        entry.path.as_deref().is_some_and(in_queue) && entry.outcome == Some(AuditOutcome::Done)
+        let is_whole_job = entry.job.is_some() && entry.kind != AuditKind::Batch;
+        entry.path.as_deref().is_some_and(in_queue)
+            && entry.outcome == Some(AuditOutcome::Done)
+            && !is_whole_job
     });
     // Count what has happened according to the tree. A requeue has happened if its item, the second
     // of the queue, no longer has its old name. A job has one audit entry for each batch of 50

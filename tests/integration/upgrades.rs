@@ -17,6 +17,7 @@ use harness::{ApiClient, Fixture, TIMEOUT, eventually};
 use rusqlite::Connection;
 use serde_json::{Value, json};
 use zooscope_protocol::Timestamp;
+use zooscope_protocol::action::audit::{AuditKind, AuditPage};
 use zooscope_protocol::api::LockBody;
 use zooscope_protocol::api::cluster_settings::ClusterList;
 use zooscope_protocol::history::contention::ContentionProfile;
@@ -80,17 +81,14 @@ async fn old_folder_keeps_log_undos_recipes_and_clusters() {
         let reply = console.post("/freeze", &unfreeze).await;
         assert_eq!(reply.status, 200, "{}", reply.text);
 
-        for entry in console
-            .audit()
-            .await
-            .items
-            .iter()
-            .filter(|entry| entry.plan.is_some())
-        {
-            let undo = match &entry.job {
-                Some(job) => json!({"action": {"type": "restore"}, "select": {"job": job}}),
-                None => json!({"type": "restore", "audit_id": entry.audit_id}),
-            };
+        // One deletion was an action, and the other a job that is stored with the kind `batch`.
+        let deletions: AuditPage = console
+            .get_json("/audit?each=action&kind=delete,delete_tree")
+            .await;
+        assert_eq!(deletions.items.len(), 2, "{deletions:#?}");
+        for entry in deletions.items {
+            assert_ne!(entry.kind, AuditKind::Batch);
+            let undo = json!({"type": "restore", "audit_id": entry.audit_id});
             console.perform(&undo).await;
         }
         for (path, data) in [

@@ -75,8 +75,7 @@ impl HistoryEntry {
 /// Merges the summary and the actions into one list, the newest first. Denied actions are left out.
 ///
 /// `filter` is applied only to elections and gaps here, because the server has already applied it
-/// to incidents and actions. A job has an audit entry for each of its batches, and only one of them
-/// is kept for each outcome.
+/// to incidents and actions.
 pub fn history_entries(
     summary: HistorySummary,
     mut actions: Vec<AuditEntry>,
@@ -93,11 +92,7 @@ pub fn history_entries(
     elections.retain(|mark| mark.label().to_lowercase().contains(&filter));
     gaps.retain(|gap| gap.cause.to_string().to_lowercase().contains(&filter));
 
-    let mut jobs = HashSet::new();
-    actions.retain(|action| {
-        let is_new = |job: &String| jobs.insert((job.clone(), action.outcome));
-        action.outcome != Some(AuditOutcome::Denied) && action.job.as_ref().is_none_or(is_new)
-    });
+    actions.retain(|action| action.outcome != Some(AuditOutcome::Denied));
 
     let mut entries = Vec::new();
     entries.extend(

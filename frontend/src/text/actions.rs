@@ -436,6 +436,7 @@ pub const DATA_MASKED: &str =
 pub fn audit_outcome(outcome: AuditOutcome) -> &'static str {
     match outcome {
         AuditOutcome::Done => "Done",
+        AuditOutcome::Incomplete => "Incomplete",
         AuditOutcome::Refused => "Failed",
         AuditOutcome::Unknown => "Unknown",
         AuditOutcome::Denied => "Denied",
@@ -496,10 +497,19 @@ pub fn audit_phase(phase: AuditPhase) -> &'static str {
     }
 }
 
+/// Names what an audit entry did. A job of the kind `delete` keeps the znode at its path, and
+/// deletes some of the znodes or items below it.
+pub fn entry_action(entry: &AuditEntry) -> &'static str {
+    match entry.kind {
+        AuditKind::Delete if entry.job.is_some() => "Delete from",
+        kind => audit_kind(kind),
+    }
+}
+
 pub fn entry_title(entry: &AuditEntry) -> String {
     match &entry.path {
-        Some(path) => format!("{} {path}", audit_kind(entry.kind)),
-        None => audit_kind(entry.kind).to_owned(),
+        Some(path) => format!("{} {path}", entry_action(entry)),
+        None => entry_action(entry).to_owned(),
     }
 }
 

@@ -6,6 +6,7 @@ mod commit_marker;
 mod executor;
 mod items;
 mod job;
+mod job_record;
 mod job_session;
 pub(super) mod open_action;
 mod outcome;
@@ -20,6 +21,7 @@ use std::sync::Arc;
 use tokio::sync::Mutex;
 use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::action::audit::{AuditDetail, AuditOutcome};
+use zooscope_protocol::action::job::StopReason;
 use zooscope_protocol::action::operation::{self as api, ExecutionBody};
 use zooscope_protocol::action::refusal::{ExecutionRefusal, OperationRefusal};
 use zooscope_protocol::api::ExecuteRequest;
@@ -29,6 +31,7 @@ use zooscope_protocol::{Action, Outcome, Plan, Refusal, ZnodePath};
 use self::executor::Execution;
 use self::items::run_items;
 use self::job::RunningJob;
+use self::job_record::{record_end, record_start};
 use self::tree::run_tree;
 use super::ExecuteError;
 use super::caller::Caller;
@@ -143,7 +146,7 @@ impl Runner {
             permits,
             policy_version,
         );
-        caller.app.tasks.spawn(run_job(job));
+        caller.app.tasks.spawn(run_job(job, request.clone()));
 
         Ok(operation_summary(caller, &started)?)
     }
@@ -180,12 +183,18 @@ fn overlap_refusal(caller: &Caller, running: &Operation, path: &ZnodePath) -> Op
     }
 }
 
-async fn run_job(job: RunningJob) {
-    let result = match &job.planned.work {
-        JobWork::Items(items, saving) => run_items(&job, items, *saving).await,
-        JobWork::Tree(tree) => run_tree(&job, tree).await,
+async fn run_job(job: RunningJob, request: ExecuteRequest) {
+    let stop_reason = match record_start(&job, &request).await {
+        Ok(entry) => {
+            let result = match &job.planned.work {
+                JobWork::Items(items, saving) => run_items(&job, items, *saving).await,
+                JobWork::Tree(tree) => run_tree(&job, tree).await,
+            };
+            record_end(&job, &entry, result.as_ref().err()).await;
+            result.err()
+        }
+        Err(refusal) => Some(StopReason::Refused { refusal }),
     };
-    let stop_reason = result.err();
     job.session.finish().await;
 
     let ended = clock::now();

@@ -46,19 +46,17 @@ pub(super) fn archive(store: &Store, before: Timestamp) -> Result<Option<PathBuf
 fn last_archivable(connection: &Connection, before: Timestamp) -> rusqlite::Result<Option<Link>> {
     // Archiving stops at the first entry that is too new, even if older times follow it, as they
     // can after the clock was set back. It also stops at the first intent that has no final outcome
-    // before that entry.
+    // before that entry. That can in turn divide an earlier job, whose undo needs all its entries.
     let first_new = "SELECT min(seq) FROM log WHERE at >= ?";
     let first_new: Option<i64> = connection.query_row(first_new, [before.0], |row| row.get(0))?;
-    let first_open = "SELECT min(seq) FROM log AS intent WHERE phase = 'intent' AND NOT EXISTS (
+    let first_open = "SELECT min(seq) FROM log AS intent WHERE phase = 'intent' AND seq < ?1 AND NOT EXISTS (
                     SELECT 1 FROM log WHERE audit_id = intent.audit_id AND seq > intent.seq
-                    AND phase = 'outcome' AND (outcome <> 'unknown' OR intent.plan IS NULL) AND (?1 IS NULL OR seq < ?1))";
-    let first_open: Option<i64> =
-        connection.query_row(first_open, [first_new], |row| row.get(0))?;
-    let end = first_new
-        .into_iter()
-        .chain(first_open)
-        .min()
-        .unwrap_or(i64::MAX);
+                    AND phase = 'outcome' AND (outcome <> 'unknown' OR intent.plan IS NULL) AND seq < ?1)";
+
+    let mut end = first_new.unwrap_or(i64::MAX);
+    while let Some(open) = connection.query_row(first_open, [end], |row| row.get(0))? {
+        end = open;
+    }
 
     query_link(
         connection,
@@ -177,6 +175,23 @@ mod tests {
         }
 
         store
+    }
+
+    #[test]
+    fn archive_divides_no_action_that_overlaps_another() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = filled_store(folder.path());
+        for (at, id, phase) in [
+            (40, "early", AuditPhase::Intent),
+            (41, "late", AuditPhase::Intent),
+            (42, "early", AuditPhase::Outcome),
+            (60, "late", AuditPhase::Outcome),
+        ] {
+            store.append(entry(at, id, phase), &[]).unwrap();
+        }
+
+        let path = archive(&store, Timestamp(50)).unwrap().unwrap();
+        assert_eq!(verify(folder.path(), Some(&path), &[]).unwrap().seq, 6);
     }
 
     #[tokio::test]

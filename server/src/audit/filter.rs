@@ -4,6 +4,8 @@ use rusqlite::types::Value;
 use zooscope_protocol::action::audit::{AuditKind, AuditOutcome};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
+use super::jobs::{IS_NEWEST, IS_TRANSACTION, JOB_ID, action_kind};
+
 /// The SQL condition for a path in a subtree. [`subtree_range`] returns its parameters.
 const WITHIN: &str = "(path = ? OR path >= ? AND path < ?)";
 
@@ -31,8 +33,25 @@ pub struct Filter {
     /// Whether the search for `text` skips the details of entries. A match there would reveal what
     /// redaction removes from them.
     pub ignores_details: bool,
-    /// Whether only the newest entry of each action matches.
-    pub newest: bool,
+    pub listed: Listed,
+}
+
+/// The entries that a filter chooses from.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Listed {
+    #[default]
+    Entries,
+    /// The newest entry of each action, and of each transaction of a job.
+    Transactions,
+    /// The newest entry of each action and of each job.
+    Actions,
+}
+
+/// SQL conditions that must all hold, with their parameters.
+#[derive(Default)]
+struct Conditions {
+    sql: Vec<String>,
+    values: Vec<Value>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,72 +65,101 @@ pub enum OutcomeFilter {
 
 impl Filter {
     /// The SQL condition and its parameters.
+    ///
+    /// In the list of actions, a job also matches through its transactions, which can be at other
+    /// times, paths and clusters. Its kind and its final outcome are its own.
     pub(super) fn to_sql(&self) -> (String, Vec<Value>) {
-        const LAST: &str = "NOT EXISTS (SELECT 1 FROM log AS later WHERE later.audit_id = log.audit_id AND later.seq > log.seq)";
+        let mut all = self.own_conditions();
+        let shared = self.shared_conditions();
+        let matches = shared.joined();
 
-        let mut conditions: Vec<String> = Vec::new();
-        let mut values: Vec<Value> = Vec::new();
-        let mut add = |condition: &str, parameters: Vec<Value>| {
-            conditions.push(condition.to_owned());
-            values.extend(parameters);
-        };
+        if self.listed == Listed::Actions && !shared.sql.is_empty() {
+            let jobs = format!("SELECT {JOB_ID} FROM log WHERE job IS NOT NULL AND {matches}");
+            all.add(
+                format!("({matches} OR job IS NOT NULL AND audit_id IN ({jobs}))"),
+                [&shared.values[..]; 2].concat(),
+            );
+        } else {
+            all.add(matches, shared.values);
+        }
 
+        (all.joined(), all.values)
+    }
+
+    /// Returns the conditions that the listed entry itself must meet.
+    fn own_conditions(&self) -> Conditions {
+        let mut all = Conditions::default();
         if let Some(after) = self.after {
-            add(
-                "seq < ?",
-                vec![i64::try_from(after).unwrap_or(i64::MAX).into()],
-            );
+            all.add("seq < ?", [i64::try_from(after).unwrap_or(i64::MAX)]);
         }
-
-        if let Some(from) = self.from {
-            add("at >= ?", vec![from.0.into()]);
-        }
-        if let Some(to) = self.to {
-            add("at < ?", vec![to.0.into()]);
-        }
-
         if let Some(subject) = &self.subject {
-            add("subject = ?", vec![subject.clone().into()]);
+            all.add("subject = ?", [subject.clone()]);
         }
-        if let Some(cluster) = &self.cluster {
-            // The setting of a path may apply to all clusters, so such entries match every cluster.
-            add(
-                "(cluster = ? OR cluster = '*' AND kind = 'recipe' AND path IS NOT NULL)",
-                vec![cluster.clone().into()],
-            );
+
+        match self.listed {
+            Listed::Entries => {}
+            Listed::Transactions => {
+                all.require(format!("{IS_NEWEST} AND (job IS NULL OR {IS_TRANSACTION})"));
+            }
+            Listed::Actions => {
+                all.require(format!(
+                    "{IS_NEWEST} AND (job IS NULL OR audit_id = {JOB_ID})"
+                ));
+            }
         }
 
         if !self.kinds.is_empty() {
-            let placeholders = vec!["?"; self.kinds.len()].join(", ");
-            add(
-                &format!("kind IN ({placeholders})"),
-                self.kinds
-                    .iter()
-                    .map(|kind| kind.to_string().into())
-                    .collect(),
+            let list = vec!["?"; self.kinds.len()].join(", ");
+            let kinds = self.kinds.iter().map(ToString::to_string);
+            all.add(
+                format!("(kind IN ({list}) OR {} IN ({list}))", action_kind()),
+                kinds.clone().chain(kinds),
             );
         }
 
+        match self.outcome {
+            None | Some(OutcomeFilter::Open | OutcomeFilter::Is(AuditOutcome::Unknown)) => {}
+            Some(OutcomeFilter::Is(outcome)) => all.add("outcome = ?", [outcome.to_string()]),
+            Some(OutcomeFilter::IsNot(outcome)) => {
+                all.add("outcome IS NOT ?", [outcome.to_string()]);
+            }
+        }
+        all
+    }
+
+    /// Returns the conditions that a transaction can meet for its job.
+    fn shared_conditions(&self) -> Conditions {
+        let mut all = Conditions::default();
+        if let Some(from) = self.from {
+            all.add("at >= ?", [from.0]);
+        }
+        if let Some(to) = self.to {
+            all.add("at < ?", [to.0]);
+        }
+
+        if let Some(cluster) = &self.cluster {
+            // The setting of a path may apply to all clusters, so such entries match every cluster.
+            all.add(
+                "(cluster = ? OR cluster = '*' AND kind = 'recipe' AND path IS NOT NULL)",
+                [cluster.clone()],
+            );
+        }
         if let Some(path) = self.path.as_ref().filter(|path| !path.is_root()) {
-            add(WITHIN, subtree_range(path).to_vec());
+            all.add(WITHIN, subtree_range(path));
         }
         if let Some((condition, parameters)) = self.concerns.as_deref().and_then(concerns_sql) {
-            add(&condition, parameters);
+            all.add(condition, parameters);
         }
 
         match self.outcome {
-            Some(OutcomeFilter::Open) => add(&format!("outcome IS NULL AND {LAST}"), Vec::new()),
-            Some(OutcomeFilter::Is(outcome)) => {
-                add("outcome = ?", vec![outcome.to_string().into()]);
+            Some(OutcomeFilter::Open) => all.require(format!("outcome IS NULL AND {IS_NEWEST}")),
+            Some(OutcomeFilter::Is(AuditOutcome::Unknown)) => {
+                all.require("outcome = 'unknown'");
+                if self.listed == Listed::Actions {
+                    all.require(IS_NEWEST);
+                }
             }
-            Some(OutcomeFilter::IsNot(outcome)) => {
-                add("outcome IS NOT ?", vec![outcome.to_string().into()]);
-            }
-            None => {}
-        }
-
-        if self.newest {
-            add(LAST, Vec::new());
+            _ => {}
         }
 
         let author = ["who", "subject", "address"].as_slice();
@@ -128,21 +176,32 @@ impl Filter {
                     .iter()
                     .map(|column| format!(r"{column} LIKE ? ESCAPE '\'"))
                     .collect();
-                let pattern = Value::Text(like_pattern(text));
 
-                add(
-                    &format!("({})", any.join(" OR ")),
-                    vec![pattern; columns.len()],
+                all.add(
+                    format!("({})", any.join(" OR ")),
+                    vec![like_pattern(text); columns.len()],
                 );
             }
         }
+        all
+    }
+}
 
-        let condition = if conditions.is_empty() {
-            "TRUE".to_owned()
-        } else {
-            conditions.join(" AND ")
-        };
-        (condition, values)
+impl Conditions {
+    fn require(&mut self, condition: impl Into<String>) {
+        self.sql.push(condition.into());
+    }
+
+    fn add(&mut self, condition: impl Into<String>, values: impl IntoIterator<Item: Into<Value>>) {
+        self.require(condition);
+        self.values.extend(values.into_iter().map(Into::into));
+    }
+
+    fn joined(&self) -> String {
+        match self.sql.is_empty() {
+            true => "TRUE".to_owned(),
+            false => self.sql.join(" AND "),
+        }
     }
 }
 

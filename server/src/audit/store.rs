@@ -40,7 +40,7 @@ const PROBE_BYTES: usize = 64 * 1024;
 /// are never upgraded, so verification must be able to read all versions.
 pub(crate) const SCHEMA: DatabaseSchema = DatabaseSchema {
     first_version: 5,
-    steps: &[TABLES, JOB_INDEX],
+    steps: &[TABLES, JOB_INDEX, JOB_INTENT_INDEX],
 };
 
 /// The tables of the log. `log` has the entries. `image` has the znodes that were saved with an
@@ -77,6 +77,10 @@ CREATE TRIGGER anchor_stays BEFORE DELETE ON anchor BEGIN SELECT RAISE(ABORT, 't
 
 /// The index with which the undo of a job finds the job's transactions.
 const JOB_INDEX: &str = "CREATE INDEX log_job ON log (job) WHERE job IS NOT NULL;";
+
+/// The index with which a transaction finds the intent of its job.
+const JOB_INTENT_INDEX: &str = "CREATE INDEX log_job_intent ON log (job) \
+    WHERE job IS NOT NULL AND phase = 'intent' AND plan IS NULL;";
 
 #[derive(Debug)]
 pub(super) struct Store {

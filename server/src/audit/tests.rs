@@ -206,7 +206,7 @@ async fn filters_select_matching_entries() {
     let cases: [Case; 23] = [
         (|_| {}, &[4, 3, 2, 1]),
         (|f| f.after = Some(3), &[2, 1]),
-        (|f| f.newest = true, &[4, 3, 2]),
+        (|f| f.listed = Listed::Actions, &[4, 3, 2]),
         (|f| f.who = text("ANN"), &[3, 2, 1]),
         (|f| f.who = text("10.0.0"), &[3, 2, 1]),
         (|f| f.who = text("bob_"), &[4]),

@@ -82,7 +82,15 @@ async fn transactions(
     let entries = match (query.audit_id, query.job) {
         (Some(audit_id), None) => {
             let action = audit.action(&audit_id).await;
-            action.map(|action| Vec::from_iter(action.and_then(|mut action| action.lines.pop())))
+            let action = action.map_err(|error| read_error(&error))?;
+            let mut lines = action.map(|action| action.lines).unwrap_or_default();
+
+            // The own intent of a job has no plan, and only its transactions save znodes.
+            let intent = lines.first().filter(|intent| intent.plan.is_none());
+            match intent.and_then(|intent| intent.job.clone()) {
+                Some(job) => audit.job_transactions(&job).await,
+                None => Ok(Vec::from_iter(lines.pop())),
+            }
         }
         (None, Some(job)) => audit.job_transactions(&job).await,
         _ => return Err(FileRefusal::OneActionRequired.into()),

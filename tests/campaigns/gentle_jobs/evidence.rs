@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use harness::transaction_log::{self, LoggedTransaction};
 use harness::{Console, Fixture, eventually};
 use serde::Deserialize as _;
-use zooscope_protocol::action::audit::{AuditEntry, AuditOutcome, AuditPage, AuditPhase};
+use zooscope_protocol::action::audit::{AuditEntry, AuditOutcome, AuditPage};
 use zooscope_protocol::{Action, Timestamp};
 
 use crate::crashes::RECOVERY_TIMEOUT;
@@ -100,7 +100,7 @@ fn audited_items(entries: &[AuditEntry], digest: &str) -> Result<BTreeSet<String
 
     let intents = entries
         .iter()
-        .filter(|entry| entry.phase == AuditPhase::Intent && entry.job.as_deref() == Some(digest));
+        .filter(|entry| entry.plan.is_some() && entry.job.as_deref() == Some(digest));
     let mut items = BTreeSet::new();
     for intent in intents.filter(|intent| !refused.contains(&intent.audit_id)) {
         if !done.contains(&intent.audit_id) {

@@ -13,7 +13,7 @@ use zooscope_protocol::api::request::{AuditFormat, AuditGranularity, AuditReques
 
 use crate::components::{
     FilterField, Icon, Lines, ListHandle, dynamic, empty_state, error_state, icon, local_and_utc,
-    local_seconds, path_text, prose, segmented_control, skeleton,
+    local_seconds, path_text, prose, skeleton,
 };
 use crate::format::escape_invisible;
 use crate::pages::history::audit_entry::{audit_entry_page, outcome_badge};
@@ -42,7 +42,7 @@ const COLUMNS: &[Column<Arc<AuditEntry>>] = &[
         entry.cluster.clone().into_any()
     }),
     Column::new("c-kind", "Action", |entry| {
-        view! { <span class="kind">{text::audit_kind(entry.kind)}</span> }.into_any()
+        view! { <span class="kind">{text::entry_action(&entry)}</span> }.into_any()
     }),
     Column::new("c-path mono", "Path", |entry| {
         entry.path.as_deref().map(path_text).into_any()
@@ -71,13 +71,17 @@ const COLUMNS: &[Column<Arc<AuditEntry>>] = &[
     }),
 ];
 
-/// Returns what the entry's reason does not say: which client lost its lock, or why the action
-/// failed.
+/// Returns what the entry's reason does not say: which client lost its lock, why the action
+/// failed, or how much a job has done.
 fn outcome_note(entry: &AuditEntry) -> Option<String> {
     let detail = entry.detail.as_ref()?;
     let is_outcome = matches!(
         detail.code(),
-        AuditDetailCode::LockReleased | AuditDetailCode::ClientEvicted | AuditDetailCode::Refused
+        AuditDetailCode::LockReleased
+            | AuditDetailCode::ClientEvicted
+            | AuditDetailCode::Refused
+            | AuditDetailCode::JobEnded
+            | AuditDetailCode::JobInterrupted
     );
     is_outcome.then(|| text::as_sentence(&text::plain(&detail.to_string())))
 }
@@ -360,22 +364,21 @@ fn filter_chip(router: Router, key: &'static str) -> Option<impl IntoView> {
 fn outcome_filter(router: Router) -> impl IntoView {
     let outcomes =
         AuditOutcome::iter().map(|outcome| (outcome.into(), text::audit_outcome(outcome)));
-    let choices: Vec<(&str, &str)> = [("", "All")]
+    let choices = [("", "All results")]
         .into_iter()
         .chain(outcomes)
-        .chain([("open", "Open")])
-        .collect();
+        .chain([("open", "Open")]);
 
-    let keys = StoredValue::new(choices.iter().map(|(key, _)| *key).collect::<Vec<_>>());
-    let selected = move || {
-        let filter = router.query("outcome");
-        let known = keys.with_value(|keys| keys.iter().copied().find(|key| *key == filter));
-        known.unwrap_or_default()
+    let option = move |(value, label): (&'static str, &'static str)| {
+        view! { <option value=value prop:selected=move || router.query("outcome") == value>{label}</option> }
     };
 
-    segmented_control("Result", choices, selected, move |key| {
-        router.set_query("outcome", key);
-    })
+    view! {
+        <select aria-label="Result" data-testid="audit-outcome"
+            on:change=move |event| router.set_query("outcome", &event_target_value(&event))>
+            {choices.map(option).collect_view()}
+        </select>
+    }
 }
 
 fn kind_options(filter: &str) -> impl IntoView + use<> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use leptos::prelude::*;
 use zooscope_protocol::action::Restore;
 use zooscope_protocol::action::audit::{
-    AuditAction, AuditEntry, AuditKind, AuditOutcome, AuditSnapshot,
+    AuditAction, AuditEntry, AuditKind, AuditOutcome, AuditSnapshot, AuditedJob,
 };
 use zooscope_protocol::api::request::{AuditActionRequest, SavedZnodesRequest};
 use zooscope_protocol::{Action, Permission, Plan, Role, ZnodePath};
@@ -35,7 +35,7 @@ pub(crate) fn audit_entry_page(id: String) -> AnyView {
     });
 
     let title = move || {
-        let title = action.value(|action| action.lines.last().map(text::entry_title))??;
+        let title = action.value(page_title)??;
         Some(escape_invisible(&title))
     };
 
@@ -58,6 +58,16 @@ pub(crate) fn audit_entry_page(id: String) -> AnyView {
         </section>
     }
     .into_any()
+}
+
+fn page_title(action: &AuditAction) -> Option<String> {
+    let entry = action.job.as_ref().map(|job| &job.entry);
+    let title = text::entry_title(entry.or(action.lines.last())?);
+
+    Some(match entry {
+        Some(entry) if entry.audit_id != action.audit_id => format!("Part of: {title}"),
+        _ => title,
+    })
 }
 
 fn has_outcome(action: &AuditAction) -> bool {
@@ -83,7 +93,7 @@ fn entry_body(action: &AuditAction) -> impl IntoView + use<> {
 
     view! {
         {action.lines.last().map(|last| facts(action, last))}
-        {job_section(action, is_final)}
+        {action.job.as_ref().map(|job| job_section(action, job))}
         {snapshots}
         {plan}
         {section("Log records", hint, records)}
@@ -106,7 +116,7 @@ fn plan_section(json: &serde_json::Value, parsed: Option<&Plan>) -> AnyView {
 fn snapshot_section(action: &AuditAction, is_final: bool) -> AnyView {
     let snapshots = action.snapshots.iter().map(znode_snapshot).collect_view();
 
-    let restore = (!is_final).then(|| restore_button(action));
+    let restore = (!is_final && action.job.is_none()).then(|| restore_button(action));
     let download = action.lines.first().map(|entry| {
         let request = SavedZnodesRequest {
             audit_id: Some(entry.audit_id.clone()),
@@ -117,7 +127,11 @@ fn snapshot_section(action: &AuditAction, is_final: bool) -> AnyView {
     });
 
     let tools = view! { {restore} {download} };
-    section("Before the action", tools, snapshots)
+    let title = match action.job {
+        Some(_) => "Before this transaction",
+        None => "Before the action",
+    };
+    section(title, tools, snapshots)
 }
 
 /// Renders the download link for the saved znodes. Only administrators get it, because the file
@@ -139,42 +153,62 @@ fn saved_link(cluster: &str, request: &SavedZnodesRequest, testid: &'static str)
     when(is_admin, link).into_any()
 }
 
-/// Renders the section about the job, if the action is one transaction of a job that writes a
-/// subtree.
-fn job_section(action: &AuditAction, is_final: bool) -> Option<AnyView> {
-    let entry = action.lines.iter().find(|line| line.job.is_some())?;
+/// Renders the section about the job that the action is, or belongs to.
+fn job_section(action: &AuditAction, job: &AuditedJob) -> AnyView {
+    let router = expect_context::<Router>();
+    let href = |entry: &AuditEntry| router.live_href(Page::Audit(Some(entry.audit_id.clone())));
+    let tools = job.has_undo.then(|| job_tools(job));
+    let count = text::many(job.transaction_count.into(), "transaction", "transactions");
+
+    if job.entry.audit_id != action.audit_id {
+        let note = view! {
+            <p class="footnote">"This entry is part of a job with " {count} "."</p>
+            <p><a class="link" href=href(&job.entry) data-testid="whole-job">"Open the job"</a></p>
+        };
+        return section("Whole job", tools, note);
+    }
+
+    let row = |(number, entry): (u32, &AuditEntry)| {
+        view! {
+            <li>
+                <time class="mono" title=local_and_utc(entry.at)>{local_time(entry.at)}</time>
+                <a class="link grow" href=href(entry) data-testid="job-transaction">{format!("Transaction\u{a0}{number}")}</a>
+                {outcome_badge(entry)}
+            </li>
+        }
+    };
+    let rows = (1..).zip(&job.transactions).map(row).collect_view();
+    let more = job.transaction_count - job.transactions.len() as u32;
+
+    let content = view! {
+        <ol class="audit-lines" aria-label=count>{rows}</ol>
+        {(more > 0).then(|| view! { <p class="footnote">{text::and_more(more)}</p> })}
+    };
+    section("Whole job", tools, content)
+}
+
+/// Renders the undo of a job, and the download of the znodes that it has saved.
+fn job_tools(job: &AuditedJob) -> Option<AnyView> {
+    let entry = &job.entry;
+    let reviews = expect_context::<Reviews>();
     let digest = entry.job.clone()?;
     let scope = ZnodePath::parse(entry.path.as_deref()?).ok()?;
 
-    let writes_subtree = matches!(
-        entry.kind,
-        AuditKind::Import
-            | AuditKind::Copy
-            | AuditKind::Move
-            | AuditKind::Delete
-            | AuditKind::DeleteTree
-            | AuditKind::SetAcl
-    );
-    if !writes_subtree || is_final {
-        return None;
-    }
-
-    let reviews = expect_context::<Reviews>();
     let saved = SavedZnodesRequest {
         audit_id: None,
         job: Some(digest.clone()),
         allow_incomplete: None,
     };
-    let download =
-        (!action.snapshots.is_empty()).then(|| saved_link(&entry.cluster, &saved, "saved-by-job"));
+    let download = job
+        .has_saved_znodes
+        .then(|| saved_link(&entry.cluster, &saved, "saved-by-job"));
+
     let disabled_reason = undo_disabled_reason(entry, scope.clone());
     let undo = Review::undo_of_job(entry.cluster.clone(), scope, digest);
-
     let button = guarded_button("undo-job", "Undo job…", disabled_reason, move || {
         reviews.open.set(Some(undo.clone()));
     });
-    let note = footnote("This entry is one transaction of a job.");
-    Some(section("Whole job", view! { {button} {download} }, note))
+    Some(view! { {button} {download} }.into_any())
 }
 
 fn undo_disabled_reason(
@@ -358,7 +392,7 @@ pub(crate) fn outcome_badge(entry: &AuditEntry) -> impl IntoView + use<> {
         _ if entry.kind == AuditKind::Loss => ("pill warn", Icon::WARN),
         Some(AuditOutcome::Done) => ("pill ok", Icon::CHECK),
         Some(AuditOutcome::Refused) => ("pill", Icon::CLOSE),
-        Some(AuditOutcome::Unknown) => ("pill warn", Icon::WARN),
+        Some(AuditOutcome::Incomplete | AuditOutcome::Unknown) => ("pill warn", Icon::WARN),
         Some(AuditOutcome::Denied) | None => ("pill info", Icon::INFO),
     };
 

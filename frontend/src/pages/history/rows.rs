@@ -188,8 +188,13 @@ pub(super) fn action_title(action: &AuditEntry) -> String {
         _ if detail == Some(AuditDetailCode::MarkedAsFault) => {
             format!("{user} marked an incident as a fault at")
         }
+        (_, Some(AuditOutcome::Done))
+            if action.kind == AuditKind::Delete && action.job.is_some() =>
+        {
+            format!("{user} deleted from")
+        }
         (Some((_, verb)), Some(AuditOutcome::Done)) => format!("{user} {verb}"),
-        _ => format!("{user}: {}", text::audit_kind(action.kind)),
+        _ => format!("{user}: {}", text::entry_action(action)),
     }
 }
 

@@ -20,7 +20,7 @@ use zooscope_host::failpoint::reach;
 use zooscope_model::{
     CommitMarker, ReleasedHolder, Revision, is_item_free, marker_of_plan, plan_following, views,
 };
-use zooscope_protocol::action::audit::{AuditDetail, AuditEntry, AuditIdentity};
+use zooscope_protocol::action::audit::{AuditDetail, AuditEntry, AuditIdentity, AuditKind};
 use zooscope_protocol::action::refusal::{AccessRefusal, ExecutionRefusal};
 use zooscope_protocol::action::{ExecutionResult, ExpectedZnode, SetData};
 use zooscope_protocol::api::ExecuteRequest;
@@ -102,20 +102,12 @@ impl Execution {
         request: &ExecuteRequest,
         audit_id: &str,
     ) -> Self {
-        let ticket = request
-            .ticket
-            .as_deref()
-            .map(str::trim)
-            .filter(|ticket| !ticket.is_empty());
         let entry = AuditEntry {
-            cluster: caller.name().to_owned(),
-            reason: Some(request.reason.trim().to_owned()).filter(|reason| !reason.is_empty()),
-            ticket: ticket.map(str::to_owned),
             undoes: match &plan.work.action {
                 Action::Restore(restore) => Some(restore.audit_id.clone()),
                 _ => None,
             },
-            ..new_action(&caller.principal, audit_id, plan.work.action.kind().into())
+            ..action_entry(caller, request, audit_id, plan.work.action.kind().into())
         };
 
         let mut execution = Self {
@@ -566,6 +558,23 @@ impl Drop for Announcement<'_> {
             .as_deref()
             .map(|created| (&self.marker, created));
         self.mirror.end_transaction(&self.path, commit);
+    }
+}
+
+/// Returns an audit entry with the user, the cluster, the reason and the ticket of a request.
+pub(super) fn action_entry(
+    caller: &Caller,
+    request: &ExecuteRequest,
+    audit_id: &str,
+    kind: AuditKind,
+) -> AuditEntry {
+    let typed = |text: &str| Some(text.trim().to_owned()).filter(|text| !text.is_empty());
+
+    AuditEntry {
+        cluster: caller.name().to_owned(),
+        reason: typed(&request.reason),
+        ticket: request.ticket.as_deref().and_then(typed),
+        ..new_action(&caller.principal, audit_id, kind)
     }
 }
 

@@ -11,7 +11,7 @@ use zooscope_protocol::{Bytes, Refusal, ZnodePath};
 use super::{Caller, ConsoleRead, check_limit, invalid_path};
 use crate::access::{Permission, Principal};
 use crate::app::App;
-use crate::audit::{ALL_CLUSTERS, AuditError, Filter, OutcomeFilter};
+use crate::audit::{ALL_CLUSTERS, AuditError, Filter, Listed, OutcomeFilter};
 
 const MAX_FILTER_CHARS: usize = 200;
 const MAX_ID_BYTES: usize = 64;
@@ -47,11 +47,19 @@ impl ConsoleRead for AuditActionRequest {
         let own = own_subject(caller.app, caller.principal);
         let may_read = |entry: &AuditEntry| own.as_ref().is_none_or(|own| entry.subject == *own);
         let action = action.filter(|action| action.lines.iter().all(may_read));
-        Ok(action.ok_or(ReadRefusal::NoSuchAuditAction)?)
+        let mut action = action.ok_or(ReadRefusal::NoSuchAuditAction)?;
+
+        let job = caller.app.audit.job(&self.id).await;
+        let job = job.map_err(|error| read_error(&error))?;
+        action.job =
+            job.filter(|job| may_read(&job.entry) && job.transactions.iter().all(may_read));
+        Ok(action)
     }
 
     fn redact(action: &mut AuditAction, Caller { app, principal }: &Caller<'_>) {
-        for entry in &mut action.lines {
+        let of_job = action.job.iter_mut();
+        let of_job = of_job.flat_map(|job| job.transactions.iter_mut().chain([&mut job.entry]));
+        for entry in action.lines.iter_mut().chain(of_job) {
             redact_entry(app, principal, entry);
         }
 
@@ -173,7 +181,10 @@ pub fn parse_filter(
             .authorizer
             .configured_policy()
             .is_unrestricted(principal.role),
-        newest: query.each == Some(AuditGranularity::Action),
+        listed: match query.each {
+            Some(AuditGranularity::Action) => Listed::Actions,
+            Some(AuditGranularity::Line) | None => Listed::Entries,
+        },
     })
 }
 

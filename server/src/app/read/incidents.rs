@@ -18,7 +18,7 @@ use zooscope_protocol::{Event, Finding, FindingFact, Refusal, Timestamp, ZnodePa
 use super::{Read, Source, check_limit};
 use crate::app::ClusterContext;
 use crate::audit::{
-    AuditError, AuditLog, Filter, OutcomeFilter, event_note, event_paths, recorded_plan,
+    AuditError, AuditLog, Filter, Listed, OutcomeFilter, event_note, event_paths, recorded_plan,
 };
 
 /// The maximum number of entries of the audit log that are read for a page.
@@ -115,7 +115,7 @@ fn action_filter(cluster: &str, records: &[Arc<IncidentRecord>]) -> Filter {
         outcome: Some(OutcomeFilter::IsNot(AuditOutcome::Denied)),
         from: records().map(first_action_at).min(),
         to: last.map(|last| Timestamp(last.0.saturating_add(1))),
-        newest: true,
+        listed: Listed::Transactions,
         ..Filter::default()
     }
 }

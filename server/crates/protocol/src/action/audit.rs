@@ -54,7 +54,8 @@ pub struct AuditEntry {
     /// a crash that the transaction was committed. Only `intent` entries with a plan have this
     /// field.
     pub has_marker: Option<bool>,
-    /// The job that the transaction belongs to.
+    /// The digest of the job. A job has an intent without a plan and an outcome of its own, and
+    /// between them the entries of its transactions.
     pub job: Option<String>,
     /// The `audit_id` of the action that this one undoes.
     pub undoes: Option<String>,
@@ -104,6 +105,8 @@ pub enum AuditPhase {
 #[strum(serialize_all = "snake_case")]
 pub enum AuditOutcome {
     Done,
+    /// A job has skipped items, was stopped, or was interrupted.
+    Incomplete,
     /// Nothing was changed.
     Refused,
     /// The connection was lost, or the server stopped. A later entry may have the outcome.
@@ -130,6 +133,23 @@ pub struct AuditAction {
     pub lines: Vec<AuditEntry>,
     /// The znodes that the action deleted.
     pub snapshots: Vec<AuditSnapshot>,
+    /// The whole job, if the action is a job or one of its transactions.
+    pub job: Option<AuditedJob>,
+}
+
+/// A job in the audit log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct AuditedJob {
+    /// The entry with which the list of actions shows the job.
+    pub entry: AuditEntry,
+    pub transaction_count: u32,
+    /// The newest entry of each of the first 100 transactions, oldest first.
+    pub transactions: Vec<AuditEntry>,
+    /// Whether the job has recorded the znodes that an undo needs.
+    pub has_undo: bool,
+    /// Whether the job has saved znodes that it deleted or changed. Those can be downloaded.
+    pub has_saved_znodes: bool,
 }
 
 /// A znode before it was deleted.

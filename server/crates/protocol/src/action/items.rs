@@ -118,7 +118,7 @@ pub struct Put {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Restore {
-    /// The entry of the action in the audit log.
+    /// The entry of the action in the audit log. Any entry of a job stands for the whole job.
     pub audit_id: String,
     /// Whether to write items although their directory's sequence counter cannot be raised above
     /// them. New items then come before them.

@@ -91,6 +91,18 @@ impl Wording for AuditDetail {
             Self::JobAdvanced { done, count } => {
                 format!("with this transaction, the job has done {done} of its {count} items")
             }
+            Self::JobStarted { count } => format!("the job has started, with {count} to do"),
+            Self::JobEnded {
+                done,
+                count,
+                stop_reason,
+            } => match stop_reason {
+                Some(reason) => format!("{done} of {count} done; {reason}"),
+                None => format!("{done} of {count} done"),
+            },
+            Self::JobInterrupted => {
+                "the console stopped during the job; its transactions show what was done".to_owned()
+            }
             Self::JobStopped {
                 job,
                 cluster,

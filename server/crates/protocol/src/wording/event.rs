@@ -145,6 +145,9 @@ pub(super) fn action(
         (Some((_, noun)), Some(AuditOutcome::Unknown)) => {
             format!("{noun} by {user} has an unknown outcome")
         }
+        (Some((_, noun)), Some(AuditOutcome::Incomplete)) => {
+            format!("{noun} by {user} is incomplete")
+        }
         (Some((_, noun)), None) => format!("{noun} by {user} is running"),
         (None, Some(AuditOutcome::Done)) => format!("By {user}"),
         (None, Some(outcome)) => format!("By {user} ({outcome})"),

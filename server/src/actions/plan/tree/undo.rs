@@ -54,7 +54,8 @@ struct RecordedTransfer<'a> {
     to: &'a ZnodePath,
 }
 
-/// Plans the undo of one action. Fails if nothing was saved, or if nothing is left to undo.
+/// Plans the undo of one action, or of the whole job that the entry belongs to. Fails if nothing
+/// was saved, or if nothing is left to undo.
 pub(in crate::actions) async fn plan_undo(
     caller: &Caller,
     restore: &Restore,
@@ -63,6 +64,12 @@ pub(in crate::actions) async fn plan_undo(
     let lines = action.ok_or(RestoreRefusal::ActionNotLogged)?.lines;
     if lines.iter().any(|entry| entry.cluster != caller.name()) {
         return Err(RestoreRefusal::ActionInOtherCluster.into());
+    }
+
+    if let Some(job) = lines.iter().find_map(|entry| entry.job.clone()) {
+        let allow_reorder = restore.allow_reorder;
+        let job = plan_job_undo(caller, &SelectedJob { job, allow_reorder }).await?;
+        return Ok(PlannedUndo::Job(Box::new(job)));
     }
 
     let is_done = |outcome| outcome == Some(AuditOutcome::Done);

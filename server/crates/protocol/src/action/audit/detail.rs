@@ -1,6 +1,7 @@
 //! The details of audit entries. The log stores them as JSON. If a variant is changed, old entries
 //! can no longer be decoded and keep only their sentence.
 
+use crate::action::job::StopReason;
 use crate::fact::{Client, FactPath, Statement, Verbatim, fact};
 use crate::{ActionKind, AuthMode, Refusal, Timestamp};
 
@@ -85,6 +86,17 @@ fact!(
             done: u32,
             count: u32,
         },
+        /// `count` is the number of items or znodes in the job's plan.
+        JobStarted {
+            count: u32,
+        },
+        JobEnded {
+            done: u32,
+            count: u32,
+            stop_reason: Option<Box<Statement<StopReason>>>,
+        },
+        /// The console stopped before it could record the end of a job.
+        JobInterrupted,
         JobStopped {
             job: Verbatim,
             cluster: Verbatim,

@@ -30,10 +30,11 @@ pub enum AuditKind {
     Import,
     Copy,
     Move,
+    /// Several actions in one transaction, which may be a part of a job.
     Batch,
     /// An approval was requested, given or rejected, or its request was withdrawn.
     Approval,
-    /// A job was stopped. Its transactions have the kinds of their actions.
+    /// A user stopped a job. The job itself has the kind of its action.
     Job,
     /// All actions were frozen or unfrozen.
     Freeze,

@@ -29,7 +29,7 @@ pub struct AuditRequest {
     pub to: Option<Timestamp>,
     /// A text to search for.
     pub q: Option<String>,
-    /// Whether to list every entry, or one entry for each action. The default is `line`.
+    /// Whether to list every entry, or one entry for each action or job. The default is `line`.
     pub each: Option<AuditGranularity>,
     /// The file format. Only the export uses it.
     pub format: Option<AuditFormat>,
@@ -56,7 +56,7 @@ impl AuditRequest {
 pub enum AuditGranularity {
     /// All entries.
     Line,
-    /// The newest entry of each action.
+    /// The newest entry of each action. A job is one action, whatever its number of transactions.
     Action,
 }
 

@@ -1,6 +1,7 @@
 use super::{assert_sentences, client, path};
 use crate::action::audit::AuditDetail::{self, *};
 use crate::action::audit::AuditedCluster;
+use crate::action::job::StopReason;
 use crate::action::refusal::ExecutionRefusal;
 use crate::fact::Verbatim;
 use crate::{ActionKind, AuthMode, Refusal, Timestamp};
@@ -58,6 +59,18 @@ fn actions() -> Vec<AuditDetail> {
             done: 105,
             count: 500,
         },
+        JobStarted { count: 500 },
+        JobEnded {
+            done: 500,
+            count: 500,
+            stop_reason: None,
+        },
+        JobEnded {
+            done: 105,
+            count: 500,
+            stop_reason: Some(Box::new(StopReason::StoppedByUser.into())),
+        },
+        JobInterrupted,
         JobStopped {
             job: text("5f0c"),
             cluster: text("prod"),

@@ -108,7 +108,7 @@ reasons! {
         #[refusal(BadRequest, "`kind` must be one or more kinds of entries, for example release,requeue")]
         InvalidAuditKind,
 
-        #[refusal(BadRequest, "`outcome` must be done, refused, unknown, denied or open")]
+        #[refusal(BadRequest, "`outcome` must be done, incomplete, refused, unknown, denied or open")]
         InvalidAuditOutcome,
 
         /// `key` is the invalid field. The sentence calls the field by the name that it has in the
