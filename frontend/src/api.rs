@@ -245,8 +245,8 @@ pub(crate) async fn clusters() -> Result<Vec<ClusterInfo>> {
     Ok(clusters.into_iter().map(|cluster| cluster.info).collect())
 }
 
-pub(crate) async fn upload(cluster: &str, content: JsValue) -> Result<Upload> {
-    let url = command::UploadExport {}.url(cluster);
+pub(crate) async fn upload(cluster: &str, name: String, content: JsValue) -> Result<Upload> {
+    let url = command::UploadExport { name: Some(name) }.url(cluster);
     let body = Body {
         content,
         media_type: "application/octet-stream",

@@ -191,6 +191,7 @@ impl Compared {
 
         Comparison {
             source_path: self.source.top.clone(),
+            file_name: self.source.file_name(),
             counts: self.counts,
             acls_compared: self.acls_compared,
             items: self.differences.iter().take(limit).cloned().collect(),
@@ -447,6 +448,10 @@ impl Side {
             file: Some(file),
             reader: None,
         })
+    }
+
+    pub fn file_name(&self) -> Option<String> {
+        self.file.as_ref()?.name.clone()
     }
 
     fn size(&self) -> u64 {

@@ -29,6 +29,8 @@ pub struct TreeFile {
     /// of the original znode.
     pub tree: Tree,
     pub top: ZnodePath,
+    /// The name with which the file was uploaded.
+    pub name: Option<String>,
     /// The cluster that was exported, or `None` for a file of another tool.
     pub cluster: Option<String>,
     pub exported_at: Option<Timestamp>,

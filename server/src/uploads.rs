@@ -21,6 +21,7 @@ const UNUSED_LIFETIME: Duration = Duration::from_secs(30 * 60);
 const BLOCK_BYTES: usize = 64 * 1024;
 const BLOCKS_PER_MIB: usize = 1024 * 1024 / BLOCK_BYTES;
 const ID_BYTES: usize = 16;
+const MAX_NAME_CHARS: usize = 255;
 
 #[derive(Debug)]
 pub struct Uploads {
@@ -63,7 +64,12 @@ impl Uploads {
     ///
     /// The same file from the same owner gets the same ID, so that a repeated command finds its
     /// approved plan.
-    pub fn add(&self, owner: &str, input: impl Read) -> Result<Upload, FileRefusal> {
+    pub fn add(
+        &self,
+        owner: &str,
+        name: Option<&str>,
+        input: impl Read,
+    ) -> Result<Upload, FileRefusal> {
         let mut memory = self
             .reserve_block(owner)
             .ok_or(FileRefusal::UploadMemoryFull { line: 1 })?;
@@ -83,6 +89,7 @@ impl Uploads {
             true
         })?;
         file.memory = Some(memory);
+        file.name = name.map(|name| name.chars().take(MAX_NAME_CHARS).collect());
 
         let upload = Upload {
             id: hex::encode(&input.hash.finalize()[..ID_BYTES]),
@@ -174,7 +181,7 @@ mod tests {
         let data = "AAAA".repeat(200_000);
         let text = format!(r#"[{{"h":{{"path":"{path}","data":"{data}","acl":{acl}}},"t":[]}}]"#);
 
-        uploads.add(owner, text.as_bytes())
+        uploads.add(owner, None, text.as_bytes())
     }
 
     #[test]

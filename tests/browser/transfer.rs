@@ -109,6 +109,74 @@ async fn comparison_shows_diffs_and_leads_to_a_copy() {
 }
 
 #[tokio::test]
+async fn shown_file_and_typed_target_are_what_is_imported() {
+    const SIDES: &str = "[data-testid=compared-sides]";
+
+    let fixture = &Fixture::start().await;
+    let browser = Browser::start().await;
+    let client = fixture.client().await;
+    let directory = tempfile::tempdir().unwrap();
+    let [monday, tuesday] = ["monday.gz", "tuesday.gz"].map(|name| directory.path().join(name));
+    for (file, data) in [(&tuesday, "two"), (&monday, "one")] {
+        zookeeper::put(&client, "/app", data.as_bytes()).await;
+        std::fs::write(file, fixture.console.export(CLUSTER, "/app").await).unwrap();
+    }
+
+    open_screen(&browser, &fixture.console, "compare").await;
+    choose(&browser, "compare-from", "").await;
+    for (file, result) in [(&monday, "No differences"), (&tuesday, "/app")] {
+        upload(&browser, file).await;
+        browser.wait_until_gone(SIDES).await;
+        browser
+            .wait_until_enabled("[data-testid=compare-submit]", true)
+            .await;
+        assert!(!browser.text("main").await.contains("No differences"));
+        check_appearance(&browser, "compare-file-chosen").await;
+
+        browser.click("compare-submit").await;
+        let name = file.file_name().unwrap().to_str().unwrap();
+        browser.wait_for_text(SIDES, name).await;
+        browser.wait_for_text("main", result).await;
+    }
+
+    // After Back, the field no longer names the file that is not compared.
+    browser.script("history.back()").await;
+    browser.wait_for_text(SIDES, "monday.gz").await;
+    let chosen = "return document.querySelector('[data-testid=upload-file]').files.length";
+    browser.wait_for_script(chosen, 0.into()).await;
+    browser.script("history.forward()").await;
+    browser.wait_for_text(SIDES, "tuesday.gz").await;
+    check_appearance(&browser, "compare-file").await;
+
+    browser.click("compare-copy").await;
+    browser.wait_for_text("dialog h2", "tuesday.gz").await;
+    choose(&browser, "transfer-different", "replace").await;
+    browser.click("transfer-review").await;
+    browser.wait_for_text(PLAN_DIALOG, "tuesday.gz").await;
+    check_appearance(&browser, "import-review").await;
+    run_job(&browser).await;
+    assert_eq!(client.get_data("/app").await.unwrap().0, b"two");
+
+    open_screen(&browser, &fixture.console, "tree?path=/app").await;
+    browser.click_selector(MENU_BUTTON).await;
+    browser.click("znode-import").await;
+    browser.fill("transfer-to", "/restored").await;
+
+    // The browser sends this event if the user closes the file chooser without a file.
+    let cancel = "document.querySelector('[data-testid=upload-file]')
+        .dispatchEvent(new Event('cancel', {bubbles: true}))";
+    browser.script(cancel).await;
+    upload(&browser, &monday).await;
+    browser
+        .wait_for_text("[data-testid=upload-state]", "1 znode of /app")
+        .await;
+    browser.click("transfer-review").await;
+    run_job(&browser).await;
+    assert_eq!(client.get_data("/restored").await.unwrap().0, b"one");
+    browser.close().await;
+}
+
+#[tokio::test]
 async fn export_is_imported_and_the_import_undone() {
     let fixture = &Fixture::start().await;
     let browser = Browser::start().await;

@@ -137,8 +137,11 @@ fn dialog_element(
             node_ref=dialog
             on:mousedown=move |event| began_outside.set_value(is_outside(&event))
             on:cancel=move |event: web_sys::Event| {
-                event.prevent_default();
-                close();
+                // A file field also sends this event, when the user leaves its file chooser.
+                if event.target() == event.current_target() {
+                    event.prevent_default();
+                    close();
+                }
             }
             on:click=handle_click
         >

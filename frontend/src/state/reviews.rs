@@ -546,6 +546,8 @@ pub(crate) struct Reviews {
     /// The open form of an import, a copy or a move. It leads to a review, and a refused review
     /// leads back to it.
     pub(crate) transfer: RwSignal<Option<TransferDraft>>,
+    /// The upload that the user has last chosen for an import, and the name of its file.
+    pub(crate) imported_file: StoredValue<Option<(TreeSource, String)>>,
     /// The ID of the job whose progress the dialog shows.
     pub(crate) shown_job: RwSignal<Option<String>>,
     /// A job that has just started without an open dialog. The job toasts take it from here, and
@@ -598,6 +600,7 @@ impl Reviews {
         Self {
             open: RwSignal::new(None),
             transfer: RwSignal::new(None),
+            imported_file: StoredValue::new(None),
             shown_job: RwSignal::new(None),
             drafts,
             background_job: RwSignal::new(None),

@@ -8,11 +8,14 @@ use crate::text::many;
 
 pub const COMPARE_BODY: &str =
     "Compare a subtree of any cluster, or an export, with a subtree of this cluster.";
+pub const COMPARE_AGAIN: &str = "The form has changed. Press Compare to see its differences.";
 pub const NOT_COMPARED: &str = "Ephemeral znodes, times and versions are not compared.";
 
-pub fn tree_source(source: &TreeSource) -> String {
+pub fn tree_source(source: &TreeSource, file_name: Option<&str>) -> String {
     match source {
-        TreeSource::Upload { .. } => "Uploaded file".to_owned(),
+        TreeSource::Upload { .. } => {
+            file_name.map_or_else(|| "Uploaded file".to_owned(), visible_name)
+        }
         TreeSource::Subtree { cluster, path } => {
             let path = visible_name(path.as_str());
             match cluster {
@@ -25,10 +28,11 @@ pub fn tree_source(source: &TreeSource) -> String {
 
 pub fn upload_summary(upload: &Upload) -> String {
     let znodes = many(upload.znodes, "znode", "znodes");
-    let source = tree_source(&TreeSource::Subtree {
+    let subtree = TreeSource::Subtree {
         cluster: upload.cluster.clone(),
         path: upload.path.clone(),
-    });
+    };
+    let source = tree_source(&subtree, None);
 
     match upload.has_acls {
         true => format!("{znodes} of {source}, with ACLs"),

@@ -545,13 +545,17 @@ impl Client {
         })
     }
 
-    pub(super) async fn upload(&self, file: Vec<u8>) -> Result<Value, Failure> {
+    pub(super) async fn upload(
+        &self,
+        name: Option<String>,
+        file: Vec<u8>,
+    ) -> Result<Value, Failure> {
         let payload = Payload {
             method: UploadExport::METHOD,
             media_type: "application/octet-stream",
             bytes: file.into(),
         };
-        let address = UploadExport {}.url(&self.cluster);
+        let address = UploadExport { name }.url(&self.cluster);
         parse_json(&self.send(&address, Some(payload)).await?)
     }
 

@@ -317,7 +317,7 @@ async fn open_sides_from_files(flags: &DiffFlags) -> Result<Sides, Failure> {
         }
         None => connect_live(&flags.connection, None, &flags.target).await?,
     };
-    let upload: Upload = from_json(&target.upload(file.into()).await?)?;
+    let upload: Upload = from_json(&target.upload(None, file.into()).await?)?;
 
     Ok(Sides {
         target,
@@ -529,7 +529,8 @@ async fn upload(client: &Client, path: &Path, flag: FolderFlag) -> Result<Upload
         true => folder::read(path, flag).map_err(|error| Failure::usage(format!("{error:#}")))?,
         false => read_file(path).await?,
     };
-    let upload: Upload = from_json(&client.upload(file).await?)?;
+    let name = path.file_name().map(|name| name.display().to_string());
+    let upload: Upload = from_json(&client.upload(name, file).await?)?;
 
     let omitted = &upload.omitted;
     if !omitted.is_empty() {

@@ -9,10 +9,11 @@ use axum::extract::Request;
 use tokio::sync::mpsc;
 use zooscope_protocol::Role;
 use zooscope_protocol::action::refusal::{FileRefusal, RequestRefusal};
-use zooscope_protocol::tree::compare::Upload;
+use zooscope_protocol::tree::compare::{Upload, UploadOptions};
 
 use super::HttpError;
 use super::body::IncomingBody;
+use super::extractors::Query;
 use crate::app::ClusterContext;
 use crate::tree_file::MAX_LINE_BYTES;
 
@@ -26,6 +27,7 @@ struct ChunkReader {
 
 pub(super) async fn create(
     context: ClusterContext,
+    Query(options): Query<UploadOptions>,
     request: Request,
 ) -> Result<Json<Upload>, HttpError> {
     let ClusterContext { app, principal, .. } = context;
@@ -45,7 +47,8 @@ pub(super) async fn create(
     };
     let upload = tokio::task::spawn_blocking(move || {
         let _permit = permit;
-        app.uploads.add(&principal.subject, reader)
+        app.uploads
+            .add(&principal.subject, options.name.as_deref(), reader)
     });
 
     let forwarded = forward(&mut body, sender).await;

@@ -86,7 +86,7 @@ fn plan_with_offer(
 
     let (transfer, items) = (work.transfer.as_deref(), work.items.as_deref());
     let facts = match (transfer, items) {
-        (Some(transfer), _) => transfer_facts(&transfer.request),
+        (Some(transfer), _) => transfer_facts(&transfer.request, transfer.file_name.as_deref()),
         (None, Some(items)) => item_facts(work, items),
         (None, None) => {
             view! { <dt>{unit}</dt><dd class="num strong">{format_number(work.count.into())}</dd> }
@@ -146,7 +146,7 @@ fn new_acl(action: &JobAction) -> Option<AnyView> {
     Some(view! { <dt>"New ACL"</dt><dd>{acl.iter().map(entry).collect_view()}</dd> }.into_any())
 }
 
-fn transfer_facts(transfer: &Transfer) -> AnyView {
+fn transfer_facts(transfer: &Transfer, file_name: Option<&str>) -> AnyView {
     let different = match transfer.different {
         DifferentZnodes::Keep => "Keep the target's",
         DifferentZnodes::Replace => "Replace with the source's",
@@ -160,7 +160,7 @@ fn transfer_facts(transfer: &Transfer) -> AnyView {
         AclSource::Inherit => "Inherit from the parent",
     };
 
-    let source = text::tree_source(&transfer.from);
+    let source = text::tree_source(&transfer.from, file_name);
     let rows = [
         ("Source", source.as_str()),
         ("Znodes that differ", different),

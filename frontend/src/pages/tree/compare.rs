@@ -5,7 +5,7 @@ mod znode;
 
 use leptos::prelude::*;
 use zooscope_protocol::api::request::CompareRequest;
-use zooscope_protocol::tree::compare::{Comparison, ComparisonCounts, TreeSource, Upload};
+use zooscope_protocol::tree::compare::{Comparison, ComparisonCounts, TreeSource};
 use zooscope_protocol::{ActionKind, Permission};
 
 pub(crate) use self::znode::compare_button;
@@ -16,7 +16,7 @@ use crate::components::{
     form_footer, guarded_button, section, skeleton,
 };
 use crate::format::visible_name;
-use crate::pages::tree::file_field::file_field;
+use crate::pages::tree::file_field::{UploadedFile, file_field};
 use crate::pages::tree::transfer::{SelectOption, cluster_options, parse_path, select_field};
 use crate::router::{Page, Route, Router};
 use crate::state::{ClusterState, Fetch, Load, Reviews, TransferDraft, use_request};
@@ -33,6 +33,17 @@ pub(crate) fn Compare() -> impl IntoView {
     let reviews = expect_context::<Reviews>();
     let trees = Memo::new(move |_| compared_trees(&router.route()?));
 
+    let fields = CompareFields::default();
+    fields.follow_url(router);
+
+    // A result is shown only below the input that it was made from.
+    let is_edited = Memo::new(move |_| {
+        let (Some(shown), typed) = (router.route(), fields.route(router)) else {
+            return true;
+        };
+        compared_trees(&typed) != trees.get() || typed.get("acl") != shown.get("acl")
+    });
+
     let comparison = use_request(move || Some(compare_request(trees.get()?, router)));
 
     // The comparison is reloaded after a job, because the job has changed the target.
@@ -42,6 +53,9 @@ pub(crate) fn Compare() -> impl IntoView {
         let Some(trees) = trees.get() else {
             return empty_state(Icon::COMPARE, "Choose two trees", text::COMPARE_BODY);
         };
+        if is_edited.get() {
+            return empty_state(Icon::COMPARE, "Not compared yet", text::COMPARE_AGAIN);
+        }
 
         comparison.with(|load| match load {
             Load::Failed(error) => error_state("Could not compare", error.message()),
@@ -53,7 +67,7 @@ pub(crate) fn Compare() -> impl IntoView {
     view! {
         <section class="page scrolls" aria-label="Compare">
             <header class="page-head"><h1 class="page-title">"Compare"</h1></header>
-            <div class="body">{compare_form(comparison)} {dynamic(result)}</div>
+            <div class="body">{compare_form(fields, comparison)} {dynamic(result)}</div>
         </section>
     }
 }
@@ -124,6 +138,20 @@ impl CompareFields {
         ]
     }
 
+    /// Returns the URL of the comparison that the fields describe. Reactive.
+    fn route(self, router: Router) -> Route {
+        let is_file = *self.from.read() == FILE;
+        let unused = if is_file { "source" } else { "upload" };
+
+        let mut route = Route::new(&router.cluster(), Page::Compare);
+        for (key, field) in self.by_parameter() {
+            if key != unused {
+                route = route.with(key, &field.read());
+            }
+        }
+        route
+    }
+
     /// Updates the fields when their URL parameters change, because the browser's Back button
     /// changes the URL without reopening the page. A change of any other parameter leaves the typed
     /// input alone.
@@ -149,9 +177,8 @@ impl CompareFields {
     }
 }
 
-fn compare_form(comparison: Fetch<Comparison>) -> AnyView {
+fn compare_form(fields: CompareFields, comparison: Fetch<Comparison>) -> AnyView {
     let router = expect_context::<Router>();
-    let fields = CompareFields::default();
     let CompareFields {
         from,
         source,
@@ -159,8 +186,6 @@ fn compare_form(comparison: Fetch<Comparison>) -> AnyView {
         target,
         acl,
     } = fields;
-
-    fields.follow_url(router);
 
     let is_file = Memo::new(move |_| *from.read() == FILE);
     let missing = move || match is_file.get() {
@@ -175,28 +200,26 @@ fn compare_form(comparison: Fetch<Comparison>) -> AnyView {
             return;
         }
 
-        let unused = if is_file.get() { "source" } else { "upload" };
-        let mut route = Route::new(&router.cluster(), Page::Compare);
-        for (key, field) in fields.by_parameter() {
-            if key != unused {
-                route = route.with(key, &field.read_untracked());
-            }
-        }
-
+        let route = untrack(|| fields.route(router));
         if router.route_untracked().as_ref() == Some(&route) {
             comparison.refetch();
         }
         router.navigate(route);
     };
 
-    let use_file = Callback::new(move |file: Option<Upload>| {
+    // A file proposes the target only until the user has edited that.
+    let proposal = StoredValue::new(String::new());
+    let use_file = Callback::new(move |file: Option<UploadedFile>| {
+        let typed = target.get_untracked();
         if let Some(file) = &file
-            && target.with_untracked(String::is_empty)
+            && (typed.is_empty() || typed == proposal.get_value())
         {
-            target.set(file.path.to_string());
+            proposal.set_value(file.upload.path.to_string());
+            target.set(proposal.get_value());
         }
-        upload.set(file.map(|file| file.id).unwrap_or_default());
+        upload.set(file.map(|file| file.upload.id).unwrap_or_default());
     });
+    let used = Signal::derive(move || Some(upload.get()));
 
     let cluster_field = move || {
         let mut options = cluster_options();
@@ -206,7 +229,7 @@ fn compare_form(comparison: Fetch<Comparison>) -> AnyView {
 
     let source_field = move || {
         match is_file.get() {
-        true => file_field(use_file),
+        true => file_field(used, use_file),
         false => view! { <PathField label="Source path" testid="compare-source" value=source cluster=from/> }.into_any(),
     }
     };
@@ -259,7 +282,11 @@ fn result_view(trees: ComparedTrees, comparison: &Comparison) -> AnyView {
         true => Some("There are no differences.".to_owned()),
         false => cluster.action_disabled_reason(&target, Permission::Create),
     };
-    let open_dialog = move || reviews.transfer.set(Some(transfer.clone()));
+    let file = transfer.from.clone().zip(comparison.file_name.clone());
+    let open_dialog = move || {
+        reviews.imported_file.set_value(file.clone());
+        reviews.transfer.set(Some(transfer.clone()));
+    };
     let copy = guarded_button(
         "compare-copy",
         "Copy to target…",
@@ -275,7 +302,9 @@ fn result_view(trees: ComparedTrees, comparison: &Comparison) -> AnyView {
         })
     });
 
-    let head = view! { <span class="mono soft grow cut">{visible_name(trees.target.as_str())}</span> {copy} };
+    let source = text::tree_source(&trees.source, comparison.file_name.as_deref());
+    let sides = format!("{source} → {}", visible_name(trees.target.as_str()));
+    let head = view! { <span class="mono soft grow cut" title=sides.clone() data-testid="compared-sides">{sides.clone()}</span> {copy} };
     let content = view! { {comparison_view(trees, comparison)} {no_differences} {next_page} };
     section("Differences", head, content)
 }

@@ -3,10 +3,10 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::action::{AclSource, DifferentZnodes, SurplusZnodes, Transfer};
-use zooscope_protocol::tree::compare::{TreeSource, Upload};
+use zooscope_protocol::tree::compare::TreeSource;
 use zooscope_protocol::{Action, ActionKind, ZnodePath};
 
-use super::file_field::file_field;
+use super::file_field::{UploadedFile, file_field};
 use crate::components::{InputLabels, PathField, input_dialog};
 use crate::lists::join_path;
 use crate::router::{Page, Route, Router};
@@ -87,7 +87,11 @@ pub(crate) fn transfer_dialog(draft: TransferDraft) -> AnyView {
     let TransferDraft { kind, from, to, .. } = draft;
 
     let needs_file = from.is_none();
-    let subtitle = from.as_ref().map(text::tree_source).unwrap_or_default();
+    let file = reviews.imported_file.get_value();
+    let file_name = file.and_then(|(upload, name)| (from == Some(upload)).then_some(name));
+    let subtitle = from
+        .as_ref()
+        .map(|from| text::tree_source(from, file_name.as_deref()));
     let directory = to.clone();
     let from = RwSignal::new(from);
     let to = RwSignal::new(to);
@@ -131,15 +135,32 @@ pub(crate) fn transfer_dialog(draft: TransferDraft) -> AnyView {
         reviews.start_next(to, action, None);
     };
 
-    let use_file = Callback::new(move |file: Option<Upload>| {
-        if let Some(file) = &file {
-            to.set(import_target(&directory, &file.path));
+    // A file proposes the target only until the user has edited that.
+    let proposal = StoredValue::new(directory.clone());
+    let use_file = Callback::new(move |file: Option<UploadedFile>| {
+        let Some(UploadedFile { upload, name, .. }) = file else {
+            return from.set(None);
+        };
+
+        let typed = to.get_untracked();
+        if typed.is_empty() || typed == proposal.get_value() {
+            proposal.set_value(import_target(&directory, &upload.path));
+            to.set(proposal.get_value());
         }
-        from.set(file.map(|file| TreeSource::Upload { upload: file.id }));
+
+        let source = TreeSource::Upload { upload: upload.id };
+        reviews
+            .imported_file
+            .set_value(Some((source.clone(), name)));
+        from.set(Some(source));
+    });
+    let used = Signal::derive(move || match from.get()? {
+        TreeSource::Upload { upload } => Some(upload),
+        TreeSource::Subtree { .. } => None,
     });
 
     let content = view! {
-        {needs_file.then(|| file_field(use_file))}
+        {needs_file.then(|| file_field(used, use_file))}
         {(kind != ActionKind::Import).then(|| select_field("Target cluster", "transfer-cluster", cluster, cluster_options()))}
         <PathField label="Target path" testid="transfer-to" value=to cluster/>
         <p class="soft">"The top znode gets this path. Ephemeral znodes stay behind."</p>
@@ -164,7 +185,7 @@ pub(crate) fn transfer_dialog(draft: TransferDraft) -> AnyView {
             submit_label,
         },
         "transfer",
-        subtitle,
+        subtitle.unwrap_or_default(),
         request,
         review,
         close,

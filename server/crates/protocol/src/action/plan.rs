@@ -130,6 +130,8 @@ pub struct ItemPlan {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TransferPlan {
     pub request: Transfer,
+    /// The name of the source, if that is a file which was uploaded with a name.
+    pub file_name: Option<String>,
     /// The comparison of source and target, with the first 100 differences. `None` unless the
     /// reader has the same visibility as the owner of the plan.
     pub comparison: Option<Comparison>,

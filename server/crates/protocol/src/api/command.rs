@@ -107,7 +107,11 @@ commands! {
 
     Freeze {}: Post("/freeze"), FreezeBody => UserBody;
 
-    UploadExport {}: Post("/clusters/{cluster}/uploads"), File => Upload;
+    UploadExport {
+        /// See [`UploadOptions`](crate::tree::compare::UploadOptions).
+        #[serde(skip_serializing_if = "Option::is_none")]
+        name: Option<String>,
+    }: Post("/clusters/{cluster}/uploads"), File => Upload;
 
     /// Exports the selected subtrees without changing anything. This is a `POST` because the
     /// selection may not fit into a URL.

@@ -41,7 +41,7 @@ use crate::history::{
     MuteRequest, NearbyChanges, RecordedPeriod,
 };
 use crate::stream::view::{ApplicationDetail, ApplicationList, Deadlock, FindingList, WaitGraph};
-use crate::tree::compare::{ComparedZnode, Comparison, Upload};
+use crate::tree::compare::{ComparedZnode, Comparison, Upload, UploadOptions};
 use crate::tree::export::ExportSummary;
 use crate::tree::family::LockFamily;
 use crate::tree::recipe::{Declaration, RecipeTrial};
@@ -133,6 +133,7 @@ schemas! {
     OversizeRequest,
     PermissionsRequest,
     PlanOptions,
+    UploadOptions,
     Precondition,
     PlannedChangesRequest,
     ProblemRequest,

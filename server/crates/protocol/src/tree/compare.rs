@@ -24,6 +24,15 @@ pub enum TreeSource {
     },
 }
 
+/// The query of `POST /clusters/C/uploads`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct UploadOptions {
+    /// The name under which comparisons and plans show the file. It is cut after 255 characters.
+    pub name: Option<String>,
+}
+
 /// An export that the console has read and checked. It is kept in memory for a while.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -48,6 +57,8 @@ pub struct Upload {
 pub struct Comparison {
     /// The path of the top znode in the source.
     pub source_path: ZnodePath,
+    /// The name of the source, if that is a file which was uploaded with a name.
+    pub file_name: Option<String>,
     pub counts: ComparisonCounts,
     /// Whether ACLs were compared. If not, znodes that count as the same may have different ACLs.
     pub acls_compared: bool,

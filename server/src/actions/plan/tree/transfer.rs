@@ -69,6 +69,7 @@ pub(in crate::actions) async fn plan_transfer(
     let mut job = finish_job(caller, draft, needs, regions)?;
     job.plan.work.transfer = Some(Box::new(TransferPlan {
         request: request.clone(),
+        file_name: compared.source.file_name(),
         comparison: Some(compared.page(0, MAX_SELECTED_LISTED)),
     }));
     job.planned_with = job.visibility(&caller.app, &caller.principal);

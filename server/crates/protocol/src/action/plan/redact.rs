@@ -90,6 +90,7 @@ impl Redact for TransferPlan {
     fn redact(&mut self, reader: &dyn Reader) {
         let Self {
             request: _,
+            file_name: _,
             comparison,
         } = self;
 
