@@ -45,6 +45,16 @@ async fn item_is_added_moved_deleted_and_restored() {
         .replace_editor_text("put-data", "{\"to\": \"nobody\"}")
         .await;
     check_appearance(&browser, "put").await;
+
+    // A review that ends without an item keeps the form's input.
+    browser.click("put-review").await;
+    wait_for_focus(&browser, "[data-testid=plan-confirm]").await;
+    browser.click_selector("dialog [aria-label=Close]").await;
+    browser.wait_until_gone("dialog").await;
+    browser.click("put-button").await;
+    browser
+        .wait_for_editor_text("put-data", "{\"to\": \"nobody\"}")
+        .await;
     browser.click("put-review").await;
     wait_for_focus(&browser, "[data-testid=plan-confirm]").await;
     check_appearance(&browser, "put-review").await;

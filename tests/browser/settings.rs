@@ -209,6 +209,10 @@ async fn save_outdated_form(browser: &Browser, console: &Console) {
     );
     browser.click("setting-edit").await;
     browser.fill("setting-note", "Ask the shop's team").await;
+    browser.fill("recipe-runbook", "https://wiki/orders").await;
+    let disable_actions = "[...document.querySelectorAll('.setting-form label')]
+        .find(label => label.textContent.includes('Disable actions')).click()";
+    browser.script(disable_actions).await;
 
     let url = "/clusters/test/settings/at?path=/app/orders/*";
     let mut setting = console.get_json::<Value>(url).await["saved"].take();
@@ -230,6 +234,8 @@ async fn save_outdated_form(browser: &Browser, console: &Console) {
     let saved = console.get_json::<Value>(url).await["saved"].take();
     assert_eq!(saved["give_up_percent"], 30);
     assert_eq!(saved["note"], "Ask the shop's team");
+    assert_eq!(saved["runbook"], "https://wiki/orders");
+    assert_eq!(saved["actions"], false);
 }
 
 async fn move_and_remove(browser: &Browser, console: &Console) {

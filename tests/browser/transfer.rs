@@ -415,7 +415,7 @@ async fn page_follows_a_renamed_znode() {
 
 async fn choose(browser: &Browser, id: &str, value: &str) {
     browser
-        .click_selector(&format!("[data-testid={id}] option[value={value}]"))
+        .click_selector(&format!("[data-testid={id}] option[value={value:?}]"))
         .await;
 }
 

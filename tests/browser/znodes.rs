@@ -55,6 +55,32 @@ async fn znode_is_created_deleted_and_restored_by_keyboard() {
 }
 
 #[tokio::test]
+async fn click_beside_a_dialog_keeps_its_input() {
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
+    zookeeper::put(&fixture.client().await, "/beside", b"").await;
+    fixture.console.wait_for_znode("/beside").await;
+    open_screen(&browser, &fixture.console, "tree?path=/beside").await;
+
+    for name in ["", "typed"] {
+        browser.click_selector(MENU_BUTTON).await;
+        browser.click("znode-create").await;
+        wait_for_focus(&browser, "[data-testid=create-name]").await;
+        browser.type_keys(name).await;
+        browser.move_mouse("body", [0.01, 0.01], true).await;
+
+        if name.is_empty() {
+            browser.wait_until_gone("dialog").await;
+        }
+    }
+
+    wait_for_input_plan(&browser, &["Creates a znode"]).await;
+    confirm_plan(&browser, "a test", "").await;
+    wait_for_selection(&browser, "/beside/typed").await;
+    browser.close().await;
+}
+
+#[tokio::test]
 async fn znode_lists_its_watchers() {
     let fixture = FIXTURE.get().await;
     let browser = Browser::start().await;

@@ -9,6 +9,8 @@ use crate::browser::{
 use crate::components::{EnvironmentLabel, Icon, button, dynamic, icon_button, path_text};
 use crate::router::Router;
 
+const FIELDS: &str = "form :is(input, textarea, select, [contenteditable])";
+
 /// The attributes of a `dialog` element.
 #[derive(Clone, Copy)]
 pub(crate) struct DialogKind<'a> {
@@ -122,8 +124,17 @@ fn dialog_element(
     // The browser also reports a click when a text selection ends outside the dialog, so the press
     // must have begun outside too.
     let began_outside = StoredValue::new(false);
+
+    // A click beside the dialog is often a slip, so it must not discard what the user has entered.
+    let was_edited = StoredValue::new(false);
+    let has_input = move || {
+        let dialog = dialog.try_get_untracked().flatten();
+        let field = dialog.and_then(|dialog| dialog.query_selector(FIELDS).ok().flatten());
+        was_edited.get_value() && field.is_some()
+    };
+
     let handle_click = move |event: web_sys::MouseEvent| {
-        if is_outside(&event) && began_outside.get_value() {
+        if is_outside(&event) && began_outside.get_value() && !has_input() {
             close();
         }
     };
@@ -144,6 +155,10 @@ fn dialog_element(
                 }
             }
             on:click=handle_click
+            on:input=move |_| was_edited.set_value(true)
+            // The code editor inserts pasted and dropped text itself, without an `input` event.
+            on:paste=move |_| was_edited.set_value(true)
+            on:drop=move |_| was_edited.set_value(true)
         >
             {content}
         </dialog>

@@ -71,27 +71,33 @@ impl Draft {
         self.actions_off.set(!setting.actions);
     }
 
-    /// Switches the fields from the setting `old` to the setting `new` of another path. The kind,
-    /// the limits and the note are kept if the user has changed them.
+    /// Switches the fields from the setting `old` to the setting `new`. A field that the user has
+    /// changed keeps its input.
     pub(super) fn exchange(self, old: Option<&Declaration>, new: Option<&Declaration>) {
         let empty = Declaration::new(String::new(), String::new());
-        let (old, mut shown) = (old.unwrap_or(&empty), new.unwrap_or(&empty).clone());
+        let drafts = [old, new].map(|setting| {
+            let draft = Self::default();
+            draft.fill(setting.unwrap_or(&empty));
+            draft
+        });
+        let drafts = [self, drafts[0], drafts[1]];
 
-        if let Ok(typed) = self.limits_and_note() {
-            for limit in Limit::ALL
-                .into_iter()
-                .filter(|limit| typed.limit(*limit) != old.limit(*limit))
-            {
-                shown.set_limit(limit, typed.limit(limit));
-            }
-            if typed.note != old.note {
-                shown.note = typed.note;
-            }
+        for limit in Limit::ALL {
+            exchange_field(drafts.map(|draft| draft.limit(limit)));
         }
-        if self.kind.get() != old.kind {
-            shown.kind = self.kind.get();
-        }
-        self.fill(&shown);
+        exchange_field(drafts.map(|draft| draft.kind));
+        exchange_field(drafts.map(|draft| draft.note));
+        exchange_field(drafts.map(|draft| draft.members));
+        exchange_field(drafts.map(|draft| draft.readers));
+        exchange_field(drafts.map(|draft| draft.capacity));
+        exchange_field(drafts.map(|draft| draft.claims));
+        exchange_field(drafts.map(|draft| draft.item_fields));
+        exchange_field(drafts.map(|draft| draft.identity));
+        exchange_field(drafts.map(|draft| draft.pointer));
+        exchange_field(drafts.map(|draft| draft.persistent));
+        exchange_field(drafts.map(|draft| draft.unique));
+        exchange_field(drafts.map(|draft| draft.actions_off));
+        exchange_field(drafts.map(|draft| draft.runbook));
     }
 
     /// Returns the path or pattern as the server stores it. Reactive.
@@ -164,6 +170,14 @@ impl Draft {
     /// Whether the setting specifies the names of its znodes. Reactive.
     pub(super) fn has_names(self) -> bool {
         typed(self.members).is_some() && self.kind.get() != Some(DeclaredKind::Plain)
+    }
+}
+
+fn exchange_field<T: Clone + PartialEq + Send + Sync + 'static>(
+    [field, old, new]: [RwSignal<T>; 3],
+) {
+    if field.get_untracked() == old.get_untracked() {
+        field.set(new.get_untracked());
     }
 }
 

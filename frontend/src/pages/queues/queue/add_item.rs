@@ -59,12 +59,24 @@ pub(crate) fn put_button(context: QueueContext) -> impl IntoView {
     )
 }
 
+/// The input outlasts the dialog, which closes before its review can refuse the item.
+#[derive(Clone, Copy, Default)]
+struct PutFields {
+    data: RwSignal<String>,
+    base64: RwSignal<bool>,
+    priority: RwSignal<String>,
+    time: RwSignal<String>,
+    id: RwSignal<String>,
+}
+
 pub(crate) fn put_dialog(context: QueueContext) -> impl IntoView {
+    let fields = PutFields::default();
+
     dynamic(move || {
         context
             .put_dialog_open
             .get()
-            .then(|| untrack(|| put_form(context)))
+            .then(|| untrack(|| put_form(context, fields)))
     })
 }
 
@@ -88,15 +100,17 @@ fn data_field(data: RwSignal<String>, base64: RwSignal<bool>) -> AnyView {
     view! { <div class="code-field">{editor}</div> }.into_any()
 }
 
-fn put_form(context: QueueContext) -> AnyView {
+fn put_form(context: QueueContext, fields: PutFields) -> AnyView {
     let reviews = expect_context::<Reviews>();
     let close = move || context.put_dialog_open.set(false);
 
-    let data = RwSignal::new(String::new());
-    let base64 = RwSignal::new(false);
-    let priority = RwSignal::new(String::new());
-    let time = RwSignal::new(String::new());
-    let id = RwSignal::new(String::new());
+    let PutFields {
+        data,
+        base64,
+        priority,
+        time,
+        id,
+    } = fields;
 
     let has_priority = context.supports_priorities();
     let has_time = context.supports_delays();
