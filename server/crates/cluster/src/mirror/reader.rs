@@ -1,6 +1,7 @@
 //! Sends the reads of the mirror and of its users, no faster than the cluster's limits allow.
 
 use std::collections::{HashSet, VecDeque};
+use std::convert::identity;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -19,8 +20,7 @@ use super::callers::Callers;
 use super::session::{ChildWatch, Session};
 use super::throttle::{ReadLimits, Throttle};
 use crate::zookeeper::{
-    Error, Listing, Reaction, Read, ReadResult, STAT_BYTES, SessionHandle, ZnodeSizes, data_bytes,
-    names_bytes,
+    Error, Listing, Reaction, Read, ReadResult, STAT_BYTES, SessionHandle, ZnodeSizes, names_bytes,
 };
 
 /// The listing of a directory, with its child watch if one was set. It is `None` if the directory
@@ -100,14 +100,9 @@ impl Reader {
     /// # Errors
     /// Returns the same errors as [`SessionHandle::data`]. A throttled request is retried.
     pub async fn data(&self, path: &ZnodePath) -> Result<(Option<Vec<u8>>, Stat), Error> {
-        let answer = self
-            .send(
-                Account::Users,
-                1,
-                || self.session.data(path),
-                |(_, stat)| data_bytes(stat) + STAT_BYTES,
-            )
-            .await;
+        let reads = [Read::Data(path.clone())];
+        let results = self.send_batch(Account::Users, &reads, ZnodeSizes::Small, identity);
+        let answer = results.await?.remove(0).into_data();
         if answer == Err(Error::NoAuth) {
             self.callers.suspect(vec![path.clone()]);
         }
@@ -198,7 +193,7 @@ impl Reader {
 
     /// Reads a batch of znodes whose sizes are unknown, and sizes later batches by the result.
     pub(super) async fn read(&self, reads: &[Read]) -> Result<Vec<ReadResult>, Error> {
-        let results = self.send_batch(Account::Mirror, reads, ZnodeSizes::Unknown);
+        let results = self.send_batch(Account::Mirror, reads, ZnodeSizes::Unknown, shorten_data);
         let results = results.await?;
         self.sizer.lock().learn(&results);
         Ok(results)
@@ -210,17 +205,19 @@ impl Reader {
         account: Account,
         reads: &[Read],
     ) -> Result<Vec<ReadResult>, Error> {
-        self.send_batch(account, reads, ZnodeSizes::Small).await
+        self.send_batch(account, reads, ZnodeSizes::Small, shorten_data)
+            .await
     }
 
     /// Sends a batch within the rate limits. Its parts count as one request, unless its znodes turn
-    /// out to be large: then the rest waits for another turn. The results have only as much data as
-    /// the tree keeps.
+    /// out to be large: then the rest waits for another turn. `convert` gets the results of each
+    /// part when they arrive.
     async fn send_batch(
         &self,
         account: Account,
         reads: &[Read],
         sizes: ZnodeSizes,
+        convert: fn(Vec<ReadResult>) -> Vec<ReadResult>,
     ) -> Result<Vec<ReadResult>, Error> {
         let mut batch = self.session.splitter().split(reads, sizes);
         let mut retries = Retries::default();
@@ -229,7 +226,7 @@ impl Reader {
             let mut turn = self.take_turn(account).await;
             let (earlier_reads, earlier_bytes) = (batch.results.len(), batch.received_bytes);
             let outcome = batch
-                .read_more(|part| self.session.read_part(part).map_ok(shorten_data))
+                .read_more(|part| self.session.read_part(part).map_ok(convert))
                 .await;
 
             turn.bytes = batch.received_bytes - earlier_bytes;
@@ -315,7 +312,7 @@ impl Reader {
                 Account::Mirror => self.read(&batch).await?,
                 // These znodes say nothing about the usual size.
                 _ => {
-                    self.send_batch(account, &batch, ZnodeSizes::Unknown)
+                    self.send_batch(account, &batch, ZnodeSizes::Unknown, shorten_data)
                         .await?
                 }
             };
@@ -361,6 +358,10 @@ impl Reader {
     async fn list_one(&self, path: &ZnodePath, with_watch: bool) -> Result<ListResult, Error> {
         match retry_throttled(|| self.session.list(path, with_watch)).await {
             Err(Error::NoNode | Error::NoAuth) => Ok(None),
+            Err(Error::ReplyTooLong) => {
+                tracing::warn!(%path, "the listing of this znode is longer than reply_mib");
+                Err(Error::ReplyTooLong)
+            }
             listed => listed.map(Some),
         }
     }

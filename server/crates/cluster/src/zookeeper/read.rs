@@ -58,6 +58,15 @@ impl ChildCount {
 }
 
 impl ReadResult {
+    /// Returns the result of a [`Read::Data`].
+    pub(crate) fn into_data(self) -> Result<(Option<Vec<u8>>, Stat), Error> {
+        match self {
+            Self::Data(data, stat) => Ok((data, stat)),
+            Self::Failed(error) => Err(error),
+            Self::Stat(_) | Self::Children(_) => Err(Error::Unsupported),
+        }
+    }
+
     /// The size of the znode's whole data, or `None` if the result has no data.
     pub(crate) fn data_bytes(&self) -> Option<usize> {
         match self {

@@ -553,12 +553,11 @@ impl SessionHandle {
             batch.read_more(|part| self.read_part(part)).await?;
         }
 
-        let results = batch.results.into_iter().map(|result| match result {
-            ReadResult::Data(data, stat) => Ok((data, stat)),
-            ReadResult::Failed(error) => Err(error),
-            ReadResult::Stat(_) | ReadResult::Children(_) => Err(Error::Unsupported),
-        });
-        Ok(results.collect())
+        Ok(batch
+            .results
+            .into_iter()
+            .map(ReadResult::into_data)
+            .collect())
     }
 
     /// Returns the size limit for requests, which depends on the server's version and on the
