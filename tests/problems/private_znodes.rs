@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use harness::history::wait_for_recording;
 use harness::private::{self, contend, loosen, tighten, wait_for_order};
+use harness::queue_fixture::create_items;
 use harness::zookeeper::{
     self, EPHEMERAL, EPHEMERAL_SEQUENTIAL, Options, PERSISTENT, kazoo_contender,
 };
 use harness::{Console, Fixture, TIMEOUT, eventually};
-use serde_json::Value;
+use serde_json::{Value, json};
 use zookeeper_client::{Client, CreateMode};
 use zooscope_protocol::api::ZnodeValue;
 use zooscope_protocol::history::LockTimeline;
@@ -502,6 +503,28 @@ async fn no_route_shows_data_right_after_read_is_taken_away() {
     wait_for_closed_data(console, &route).await;
     tighten(&owner, &closed).await;
     assert!(!has_data(&route.read(console).await, CLOSED_DATA));
+}
+
+#[tokio::test]
+async fn plan_for_a_long_queue_shows_no_withdrawn_sample() {
+    let (fixture, owner) = start(zookeeper::options()).await;
+    let console = &fixture.console;
+
+    // From this size on, a plan does not read the items again.
+    create_items(&owner, "/q", "item", 10_000).await;
+    console.wait_for_znode("/q/entry-100-0000009999").await;
+    let request =
+        json!({"action": {"type": "delete"}, "select": {"queue": "/q"}, "pace": {"limit": 2}});
+    console.plan_job(&request).await.unwrap();
+
+    tighten(&owner, "/q/entry-100-0000000000").await;
+    let plan = json!(console.plan_job(&request).await.unwrap()).to_string();
+
+    // These are `item 0` and `item 1` in base64.
+    assert!(
+        !plan.contains("aXRlbSAw") && plan.contains("aXRlbSAx"),
+        "{plan}"
+    );
 }
 
 #[tokio::test]

@@ -97,7 +97,10 @@ pub(super) async fn plan_item_job(
     let samples = paths
         .take(MAX_SAMPLES)
         .filter_map(|path| views::item(&revision, path));
-    let samples: Vec<Item> = samples.collect();
+    let mut samples: Vec<Item> = samples.collect();
+    let visible = caller.app.visible(&caller.cluster, &caller.principal);
+    visible.check_rows(&mut samples, &ZnodePath::root()).await;
+
     let origin = samples
         .first()
         .and_then(|item| item.dead_letter_origin.as_ref());
