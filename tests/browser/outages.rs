@@ -2,6 +2,7 @@
 
 use harness::browser::Browser;
 use harness::console::{CLUSTER, NO_ZOOKEEPER};
+use harness::queue_fixture::create_items;
 use harness::service::unused_port;
 use harness::zookeeper::{self, Options};
 use harness::{Console, Fixture};
@@ -44,6 +45,25 @@ async fn assert_no_claim(browser: &Browser, screen: &str) {
     for claim in CLAIMS.iter().map(|(_, claim)| claim).chain(&others) {
         assert!(!text.contains(claim), "{screen} says {claim:?}: {text}");
     }
+}
+
+#[tokio::test]
+async fn items_that_cannot_be_checked_do_not_look_empty() {
+    let (fixture, proxy) = Fixture::start_behind_proxy("").await;
+    let browser = Browser::start().await;
+    let console = &fixture.console;
+    create_items(&fixture.client().await, "/mail", "letter", 3).await;
+    console.wait_for_items("/mail", 3).await;
+
+    open_screen(&browser, console, "overview").await;
+    proxy.cut();
+    navigate(&browser, console, "queue?path=/mail").await;
+    browser.wait_for_text("main", "not shown").await;
+    check_appearance(&browser, "items-during-an-outage").await;
+
+    proxy.heal();
+    browser.wait_for_text("main", "letter 2").await;
+    browser.close().await;
 }
 
 #[tokio::test]

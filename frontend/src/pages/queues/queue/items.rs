@@ -244,6 +244,9 @@ fn data_preview(item: &Item) -> String {
     if !item.has_stat() {
         return "no read access".to_owned();
     }
+    if item.preview.0.is_empty() && item.size > 0 {
+        return "not shown".to_owned();
+    }
 
     let data = preview_data(Some(item)).decoded();
     match data.formats().first().copied() {
