@@ -7,7 +7,7 @@ use zooscope_cluster::zookeeper::{Error, Reaction, SessionHandle};
 use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::ExecutionRefusal;
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::{Refusal, Stat, ZnodePath};
+use zooscope_protocol::{Refusal, RefusalCode, Stat, ZnodePath};
 
 use crate::config::Cluster;
 
@@ -56,6 +56,15 @@ pub(super) async fn read_in_chunks(
     }
 
     Ok(())
+}
+
+/// Whether a refusal is about the connection to ZooKeeper, and says nothing about the znodes of the
+/// batch. A job must not go on without such a batch.
+pub(super) fn is_transient(refusal: &Refusal) -> bool {
+    matches!(
+        refusal.code,
+        RefusalCode::Unreachable | RefusalCode::Overloaded | RefusalCode::ZookeeperLogin
+    )
 }
 
 /// The refusal for a request that failed before anything was written.

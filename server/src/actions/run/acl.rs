@@ -10,11 +10,12 @@ use zooscope_host::failpoint::reach;
 use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::action::audit::AuditEntry;
 use zooscope_protocol::action::refusal::ExecutionRefusal;
-use zooscope_protocol::{AclEntry, Plan, Refusal, RefusalCode, Stat, Step};
+use zooscope_protocol::{AclEntry, Plan, Refusal, Stat, Step};
 
 use super::transaction::{Commit, CommitResult, Failure, pipelined};
 use crate::actions::caller::Caller;
 use crate::actions::landmarks::read_landmarks;
+use crate::actions::session::is_transient;
 
 #[derive(Debug)]
 pub(super) struct AclChange {
@@ -53,14 +54,7 @@ pub(super) async fn replace_acls(
             }
             // A refusal that concerns only this znode skips it. If ZooKeeper is unreachable or
             // overloaded, or rejects the login, the whole action fails.
-            Err(Failure::Refused { refusal, .. })
-                if !matches!(
-                    refusal.code,
-                    RefusalCode::Unreachable
-                        | RefusalCode::Overloaded
-                        | RefusalCode::ZookeeperLogin
-                ) =>
-            {
+            Err(Failure::Refused { refusal, .. }) if !is_transient(&refusal) => {
                 skipped.push((change.znode.path.clone(), refusal));
             }
             Err(failure) => return Err(failure),

@@ -1,5 +1,8 @@
 //! Runs a job on the items of a queue, batch by batch. Items that have changed since the plan are
 //! skipped. The job stops after several other failures in a row.
+//!
+//! An item is skipped only for a reason of its own. A batch that fails for any other reason is
+//! repeated, or the job stops there, because the later items would overtake it.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -22,6 +25,7 @@ use crate::actions::plan::job::JobItem;
 use crate::actions::plan::permissions::check_plan;
 use crate::actions::plan::quotas::skipped_claim_warnings;
 use crate::actions::plan::revision::fresh_revision;
+use crate::actions::session::is_transient;
 
 /// How long the job waits for the mirror to show the versions that `Touch` steps have changed.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(1);
@@ -97,7 +101,7 @@ impl<'a> ItemRunner<'a> {
                 let execution = self.prepare(plan, &batch).await?;
                 self.execute(execution, batch).await
             }
-            Err(refusal) => self.record_failure(paths_of(&batch), None, &refusal),
+            Err(refusal) => self.narrow_down(batch, None, &refusal),
         }
     }
 
@@ -137,12 +141,24 @@ impl<'a> ItemRunner<'a> {
 
         match result {
             Ok(commit) => {
-                self.state.consecutive_failures = 0;
-                self.state.batch_limit = (self.state.batch_limit * 2).min(self.limits.items);
-
+                self.state.count_commit(self.limits.items);
                 self.job.add_committed(paths_of(&batch), audit_id, &commit);
                 self.wait_for_mirror(&execution, &commit).await;
                 Ok(())
+            }
+            Err(Failure::Refused { refusal, .. }) if is_transient(&refusal) => {
+                self.job
+                    .pause_before_repeat(&mut self.state, paths_of(&batch), refusal)
+                    .await?;
+                self.state.batch_limit = put_back(&mut self.left, batch, None);
+                self.wait_for_touches(&execution.plan).await;
+                Ok(())
+            }
+            // Consumers may make room at any time, and the next item would then pass this one.
+            Err(Failure::Refused { refusal, .. })
+                if refusal.code == RefusalCode::QuotaExceeded && self.depends_on_order() =>
+            {
+                Err(self.job.give_up(paths_of(&batch), refusal))
             }
             // The items' ACLs are larger than their estimate.
             Err(Failure::Refused { refusal, .. })
@@ -154,7 +170,7 @@ impl<'a> ItemRunner<'a> {
             }
             Err(Failure::Refused { refusal, path }) => {
                 let Some(index) = path.and_then(|path| affected_index(&batch, &path)) else {
-                    return self.record_failure(paths_of(&batch), Some(audit_id), &refusal);
+                    return self.narrow_down(batch, Some(audit_id), &refusal);
                 };
                 self.record_failure(batch.remove(index).action.path(), Some(audit_id), &refusal)?;
 
@@ -167,6 +183,29 @@ impl<'a> ItemRunner<'a> {
         }
     }
 
+    /// Handles a refusal that names no item. The batch is halved until only one item can be the
+    /// cause.
+    fn narrow_down(
+        &mut self,
+        batch: Vec<&'a JobItem>,
+        audit_id: Option<&str>,
+        refusal: &Refusal,
+    ) -> Result<(), StopReason> {
+        if batch.len() == 1 {
+            return self.record_failure(paths_of(&batch), audit_id, refusal);
+        }
+
+        self.state.batch_limit = put_back(&mut self.left, batch, None);
+        Ok(())
+    }
+
+    /// Whether the job's result depends on the order of its transactions. Dead letters are sorted
+    /// by their former names.
+    fn depends_on_order(&self) -> bool {
+        let action = &self.job.planned.plan.work.action;
+        !matches!(action, JobAction::DeadLetter {} | JobAction::Delete {})
+    }
+
     /// Whether a refusal has made the batches smaller.
     fn is_contended(&self) -> bool {
         self.state.batch_limit < self.limits.items
@@ -174,11 +213,9 @@ impl<'a> ItemRunner<'a> {
 
     /// Repeated conflicts mean that the job competes with the consumers for the head of the queue,
     /// where it loses most items to them. It may pass them if its result does not depend on the
-    /// order of its transactions. Dead letters are sorted by their former names.
+    /// order of its transactions.
     fn should_overtake(&self, refusal: &Refusal) -> bool {
-        let action = &self.job.planned.plan.work.action;
-
-        matches!(action, JobAction::DeadLetter {} | JobAction::Delete {})
+        !self.depends_on_order()
             && self.is_contended()
             && refused_outcome(refusal.code) == JobOutcome::Changed
     }

@@ -27,6 +27,10 @@ use crate::actions::review::store::Reservation;
 
 /// The number of failures in a row at which a job stops. An unknown outcome stops the job at once.
 const MAX_CONSECUTIVE_FAILURES: u32 = 3;
+/// How often a job repeats a batch that ZooKeeper could not take. The pause doubles each time, so
+/// that the repetitions outlast an election.
+const MAX_REPEATS: u32 = 6;
+const FIRST_REPEAT_PAUSE: Duration = Duration::from_millis(250);
 /// How long the job waits for the cluster to be live again.
 const LIVE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -45,7 +49,9 @@ pub(super) struct RunningJob {
 
 #[derive(Default)]
 pub(super) struct BatchState {
-    pub(super) consecutive_failures: u32,
+    consecutive_failures: u32,
+    /// How often a batch was repeated since the last commit.
+    repeats: u32,
     /// How many transactions were begun so far.
     transactions: u32,
     /// The maximum size of the next batch. It is halved after a transaction that was refused
@@ -112,6 +118,24 @@ impl RunningJob {
         is_live(&revision)
             .then_some(revision)
             .ok_or(StopReason::NotLive)
+    }
+
+    /// Pauses before a batch is repeated after a transient refusal. If that has
+    /// happened too often, the job stops at this batch, whose items are `paths`.
+    pub(super) async fn pause_before_repeat<'a>(
+        &self,
+        state: &mut BatchState,
+        paths: impl Iterator<Item = &'a ZnodePath>,
+        refusal: Refusal,
+    ) -> Result<(), StopReason> {
+        if state.repeats == MAX_REPEATS {
+            return Err(self.give_up(paths, refusal));
+        }
+
+        let pause = tokio::time::sleep(FIRST_REPEAT_PAUSE * (1 << state.repeats));
+        state.repeats += 1;
+        let paused = self.caller.app.stop.run_until_cancelled(pause).await;
+        paused.ok_or(StopReason::ConsoleStopped)
     }
 
     /// Records a refusal for these paths, and returns it as the reason to stop the job. This is for
@@ -250,6 +274,13 @@ impl BatchState {
             batch_limit,
             ..Self::default()
         }
+    }
+
+    /// Notes a committed transaction, and lets the batches grow again up to `max_batch`.
+    pub(super) fn count_commit(&mut self, max_batch: usize) {
+        self.consecutive_failures = 0;
+        self.repeats = 0;
+        self.batch_limit = (self.batch_limit * 2).min(max_batch);
     }
 
     /// Fails after too many failures in a row. A znode that has changed does not count.

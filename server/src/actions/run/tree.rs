@@ -1,12 +1,14 @@
 //! Runs a job on trees batch by batch: a copy, a move, an import, an undo, or the deletion or ACL
 //! change of a subtree. A znode that has changed since the plan is skipped, together with the
-//! changes that depend on it.
+//! changes that depend on it. A batch that ZooKeeper could not take is repeated, or the job stops
+//! there.
 //!
 //! The plan may be minutes old, so each batch first reads two kinds of znodes again: the originals
 //! that it copies, and the copies of the znodes that it deletes as part of a move.
 
 mod evidence;
 mod move_notice;
+mod writer;
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::time::Duration;
@@ -14,15 +16,16 @@ use std::time::Duration;
 use zooscope_changes::{Change, ChangeKind, MAX_BATCH_CHANGES, Part, TreeJob, batch_len};
 use zooscope_cluster::zookeeper::SessionHandle;
 use zooscope_protocol::action::job::StopReason;
-use zooscope_protocol::action::refusal::TreeRefusal;
-use zooscope_protocol::{Refusal, RefusalCode, ZnodePath};
+use zooscope_protocol::action::refusal::{ExecutionRefusal, TreeRefusal};
+use zooscope_protocol::{Permission, Refusal, RefusalCode, ZnodePath};
 
-use self::evidence::{Evidence, Skipped, all_of, refused_changes};
+use self::evidence::{Evidence, Skipped, refused_changes};
 use self::move_notice::{CrossMove, PostedNotice};
+use self::writer::{PartWriter, Setback};
 use super::job::{BatchState, RunningJob};
-use super::transaction::Failure;
+use super::transaction::{Commit, Failure};
 use crate::actions::caller::Caller;
-use crate::actions::session::request_refusal;
+use crate::actions::session::{is_transient, request_refusal};
 
 /// How long a finished job waits until the mirror shows its changes.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(60);
@@ -131,7 +134,7 @@ impl<'a> TreeRunner<'a> {
             let mut batch: Vec<&Change> = queue.drain(..count).collect();
             let result = self.try_batch(&caller, part, &mut batch).await;
             self.job.reservation.announce_results();
-            result?;
+            self.recover(result, &batch).await?;
 
             for change in batch.into_iter().rev() {
                 queue.push_front(change);
@@ -141,66 +144,108 @@ impl<'a> TreeRunner<'a> {
         Ok(())
     }
 
-    /// Makes one attempt at a batch. It removes the changes that are done or skipped from `batch`,
-    /// always at least one. The caller must try the remaining changes again.
+    /// Pauses if an attempt at a batch has failed for a transient reason, and stops the job after
+    /// any other setback.
+    async fn recover(
+        &mut self,
+        attempt: Result<(), Setback>,
+        batch: &[&Change],
+    ) -> Result<(), StopReason> {
+        match attempt {
+            Ok(()) => Ok(()),
+            Err(Setback::Refused(refusal)) if is_transient(&refusal) => {
+                let paths = Vec::from_iter(item_paths(batch)).into_iter();
+                self.job
+                    .pause_before_repeat(&mut self.state, paths, refusal)
+                    .await
+            }
+            Err(Setback::Refused(refusal)) => Err(self.job.give_up(item_paths(batch), refusal)),
+            Err(Setback::Stopped(reason)) => Err(reason),
+        }
+    }
+
+    /// Makes one attempt at a batch. It removes the changes that are done or skipped from `batch`.
+    /// The caller must try the remaining changes again.
     async fn try_batch(
         &mut self,
         caller: &Caller,
         part: &Part,
         batch: &mut Vec<&'a Change>,
-    ) -> Result<(), StopReason> {
+    ) -> Result<(), Setback> {
         self.remove_blocked(batch);
         if batch.is_empty() {
             return Ok(());
         }
 
-        let (session, evidence) = match self.read_evidence(part, batch).await {
-            Ok(read) => read,
-            Err(error) => return self.skip(part, batch, all_of(batch, &error), None),
-        };
+        let (session, evidence) = self.read_evidence(part, batch).await?;
         self.skip(part, batch, evidence.objections(batch), None)?;
         self.remove_blocked(batch);
         if batch.is_empty() {
             return Ok(());
         }
 
-        let job = self.job;
-        let mut steps = evidence.steps(batch);
-        let plan = part.plan(job.planned.plan.digest.clone(), &mut steps);
-        let execution = job.prepare_execution(caller, plan, &mut self.state).await;
-        let mut execution = execution.map_err(|refusal| job.give_up(item_paths(batch), refusal))?;
-        execution.payloads = steps.payloads;
-        execution.payloads.saving = self.tree.saving;
-        execution.session = Some(session.clone());
-
-        // If the audit log cannot be written, the next batch would fail too.
-        let result = execution.execute(caller).await;
-        let result = result.map_err(|refusal| job.give_up(item_paths(batch), refusal))?;
-        let audit_id = execution.entry.audit_id;
+        let mut writer = PartWriter {
+            job: self.job,
+            caller,
+            part,
+            session,
+            saving: self.tree.saving,
+            state: &mut self.state,
+        };
+        let (audit_id, result) = writer.write(evidence.steps(batch)).await?;
 
         match result {
-            Ok(commit) => {
-                self.state.consecutive_failures = 0;
-                self.state.batch_limit = (self.state.batch_limit * 2).min(MAX_BATCH_CHANGES);
-                job.add_committed(item_paths(batch), &audit_id, &commit);
-
-                let skipped = commit.skipped.into_iter().map(|(path, _)| path);
-                self.unwritten.extend(skipped);
-                batch.clear();
-                Ok(())
+            Ok(commit) => self.conclude(batch, &audit_id, commit),
+            Err(Failure::Refused { refusal, .. }) if is_transient(&refusal) => {
+                // Finding out that no ACL was replaced has raised the versions of all these ACLs,
+                // so the planned changes no longer apply.
+                if sets_acls(batch) && refusal == ExecutionRefusal::NotCommitted.into() {
+                    return Err(self.job.give_up(item_paths(batch), refusal).into());
+                }
+                Err(refusal.into())
             }
             Err(Failure::Refused { refusal, path }) => {
-                // If one znode has caused the refusal, smaller batches lose less work to the next
-                // conflict.
-                if path.is_some() {
+                let session = writer.session;
+
+                // Smaller batches lose less work to the next conflict. If the refusal names no
+                // znode, they also narrow down its cause. Each ACL has failed for its own reason.
+                if !sets_acls(batch) {
+                    let can_shrink = self.state.batch_limit > 1 && batch.len() > 1;
                     self.state.batch_limit = (batch.len() / 2).max(1);
+                    if path.is_none() && can_shrink {
+                        return Ok(());
+                    }
                 }
 
                 let skipped = refused_changes(&session, batch, path, &refusal).await;
-                self.skip(part, batch, skipped, Some(&audit_id))
+                Ok(self.skip(part, batch, skipped, Some(&audit_id))?)
             }
-            Err(failure) => Err(job.add_unknown(item_paths(batch), &audit_id, &failure)),
+            Err(failure) => {
+                let reason = self.job.add_unknown(item_paths(batch), &audit_id, &failure);
+                Err(reason.into())
+            }
         }
+    }
+
+    /// Records the results of a committed batch, and empties it. The job stops if a lost connection
+    /// has left some of the batch's ACLs unchanged.
+    fn conclude(
+        &mut self,
+        batch: &mut Vec<&Change>,
+        audit_id: &str,
+        commit: Commit,
+    ) -> Result<(), Setback> {
+        self.state.count_commit(MAX_BATCH_CHANGES);
+        self.job.add_committed(item_paths(batch), audit_id, &commit);
+        batch.clear();
+
+        for (path, refusal) in commit.skipped {
+            if is_transient(&refusal) {
+                return Err(StopReason::Refused { refusal }.into());
+            }
+            self.unwritten.insert(path);
+        }
+        Ok(())
     }
 
     /// Reads the znodes that the batch depends on, and also returns the session for its
@@ -361,6 +406,12 @@ fn with_consequences(part: &Part, batch: &[&Change], skipped: Skipped) -> HashMa
 fn is_about_source(deletion: &Change, refusal: &Refusal) -> bool {
     let path = (&deletion.path).into();
     refusal.code != RefusalCode::NotEmpty && *refusal != TreeRefusal::CopyChanged { path }.into()
+}
+
+/// Whether a batch replaces ACLs. Such a batch has no other changes, and is no transaction.
+fn sets_acls(batch: &[&Change]) -> bool {
+    let first = batch.first();
+    first.is_some_and(|change| change.permission() == Permission::SetAcl)
 }
 
 fn item_paths<'a>(batch: &[&'a Change]) -> impl Iterator<Item = &'a ZnodePath> {

@@ -260,7 +260,7 @@ fn conflict_in_batch(change: &Change, read: &ZnodeRead, deleted_children: i32) -
     (is_deletion && has_other_children).then(|| TreeRefusal::HasOtherChildren { path }.into())
 }
 
-pub(super) fn all_of(batch: &[&Change], refusal: &Refusal) -> Skipped {
+fn all_of(batch: &[&Change], refusal: &Refusal) -> Skipped {
     (0..batch.len())
         .map(|index| (index, refusal.clone()))
         .collect()
