@@ -182,7 +182,7 @@ check-workflow:
 	$(TOOLS) actionlint
 
 ## check-python: lint the Python scripts that have types
-TYPED_PYTHON := tests/peers/kazoo_mover.py
+TYPED_PYTHON := tests/peers/kazoo_mover.py tests/peers/kazoo_traffic.py
 PYTHON_LINTERS := $(CARGO_TARGET_DIR)/peers/python-linters
 check-python:
 	.ci/install python-linters
@@ -319,7 +319,7 @@ test-compose:
 	tests/packages/compose.sh
 
 # Longer runs of the randomised tests, see tests/README.md. The environment overrides each length.
-SOAK_DEBUG := $(addprefix soak-,properties simulations explanations locks crashes transfers undo damage api ensemble gentle-jobs)
+SOAK_DEBUG := $(addprefix soak-,properties simulations explanations locks crashes transfers undo damage api ensemble leader-kills gentle-jobs)
 SOAK_RELEASE := $(addprefix soak-,history large-trees hidden-changes load)
 .PHONY: $(SOAK_DEBUG) $(SOAK_RELEASE) debug-for-soak release-for-soak
 
@@ -399,6 +399,11 @@ soak-ensemble: debug-for-soak
 	$(TEST) --test servers -- $(ALONE) campaign::
 
 # It takes 18 rounds to try each failpoint with both libraries.
+soak-leader-kills: export ZOOSCOPE_LEADER_ROUNDS ?= 20
+soak-leader-kills: debug-for-soak
+	.ci/install campaigns
+	$(TEST) --test campaigns -- $(ALONE) leader_kills::
+
 soak-gentle-jobs: export ZOOSCOPE_GENTLE_ROUNDS ?= 18
 soak-gentle-jobs: export ZOOSCOPE_GENTLE_SECONDS ?= 3600
 soak-gentle-jobs: debug-for-soak

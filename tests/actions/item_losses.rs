@@ -3,6 +3,7 @@
 
 use harness::exact_tree::{ALL, ExactZnode, OWNER, TreeClient, anyone, digest_entry, exact_tree};
 use harness::operation::{import, transfer, transfer_from_other};
+use harness::queue_fixture::item_values;
 use harness::two_clusters::TwoClusters;
 use harness::zookeeper::{PERSISTENT_SEQUENTIAL, create_sequential, options, put};
 use harness::{ApiClient, Fixture};
@@ -248,7 +249,8 @@ async fn single_items_stay_ahead_of_new_ones() {
     trees.wait_for_mirror(console).await;
 
     console.perform(&undo).await;
-    assert_eq!(enqueue(client, "/jobs", "new").await, 502);
+    enqueue(client, "/jobs", "new").await;
+    assert_eq!(item_values(client, "/jobs").await, ["b", "x", "new"]);
 }
 
 #[tokio::test]

@@ -289,7 +289,7 @@ async fn imported_application_is_protected_once_it_is_used() {
 
 /// Limits the subtree at `path` to `count` znodes, by writing the znodes in which ZooKeeper keeps a
 /// quota.
-async fn set_hard_quota(client: &Client, path: &str, count: u32) {
+pub(crate) async fn set_hard_quota(client: &Client, path: &str, count: u32) {
     let limits =
         format!("/zookeeper_limits=count=-1,bytes=-1=;byteHardLimit=-1;countHardLimit={count}");
     put_all(

@@ -33,6 +33,7 @@ mod plans;
 mod policy;
 mod protection;
 mod quotas;
+mod running_producers;
 mod selections;
 mod transfers;
 mod undo;

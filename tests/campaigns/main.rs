@@ -1,4 +1,4 @@
-//! `make test-campaigns`: long randomised tests and tests under load, with one ZooKeeper server.
+//! `make test-campaigns`: long randomised tests and tests under load.
 
 mod busy_queues;
 mod churn;
@@ -14,6 +14,7 @@ mod hidden_changes;
 mod history;
 mod interrupted_moves;
 mod large_subtree;
+mod leader_kills;
 mod race;
 mod restricted_user;
 mod round_trips;

@@ -18,6 +18,7 @@
 //! | `settle` | stops `turns`; each object stays in its current state |
 //! | `work` *name*, `server`, `path`, `login`, `private`, `hold_ms`, `seed` | starts a client that takes turns at a mutex for ever |
 //! | `log` | the `turns` of all `work` clients, with znode names and times |
+//! | `start_traffic`, `stop_traffic` `path` | kazoo only: a producer and a consumer of a `LockingQueue`; the second returns their logs |
 //! | `report` | for each object `client`, `session`, `state` ([`ObjectState`]) and `holds` |
 //! | `describe` *object* | what the library reports: `contenders`, `members`, `leader`, `length`, `value` … |
 //! | `put`, `take`, `finish`, `give_back`, `length`, `shards` *queue* | queues |

@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use futures::future::try_join_all;
 use zookeeper_client::Client;
 use zooscope_protocol::action::DeadLetter;
+use zooscope_protocol::api::QueueBody;
 use zooscope_protocol::{Action, Item, RefusalCode, Target};
 
+use crate::console::CLUSTER;
 use crate::zookeeper::{PERSISTENT, PERSISTENT_SEQUENTIAL};
 use crate::{Console, TIMEOUT, eventually};
 
@@ -66,6 +69,30 @@ pub async fn count_items(client: &Client, directories: &[&str]) -> BTreeMap<Stri
     }
 
     found
+}
+
+/// Returns the data of a queue's items, in the order of their names.
+pub async fn item_values(client: &Client, directory: &str) -> Vec<String> {
+    let synced = async || client.sync(directory).await;
+    eventually("the server is up to date", TIMEOUT, synced).await;
+
+    let mut names = child_names(client, directory).await;
+    names.sort();
+    let reads = names
+        .iter()
+        .map(|name| client.get_data(&format!("{directory}/{name}")));
+
+    let reads = try_join_all(reads).await.expect("the items are there");
+    let text = |(data, _): (Vec<u8>, _)| String::from_utf8_lossy(&data).into_owned();
+    reads.into_iter().map(text).collect()
+}
+
+/// Waits until the console shows this many items in a queue.
+pub async fn wait_for_depth(console: &Console, queue: &str, depth: usize) {
+    let url = format!("/clusters/{CLUSTER}/queues/at?path={queue}");
+    console
+        .wait_for_json(&url, |body: &QueueBody| body.queue.depth as usize == depth)
+        .await;
 }
 
 /// Lists the children of a directory, or nothing if it does not exist. Retries after connection

@@ -9,6 +9,7 @@ import time
 
 from kazoo.client import KazooClient
 
+import kazoo_traffic
 import kazoo_trees
 import kazoo_worker
 from kazoo_recipes import KINDS, SETTLED
@@ -77,6 +78,11 @@ def execute(command):
         return {}
     if verb == "log":
         return {"turns": list(kazoo_worker.TURNS)}
+    if verb == "start_traffic":
+        kazoo_traffic.RUNNING[command["path"]] = kazoo_traffic.Traffic(CONNECT, command["path"])
+        return {}
+    if verb == "stop_traffic":
+        return kazoo_traffic.RUNNING.pop(command["path"]).stop()
     if verb == "settle":
         SETTLED.set()
         return {}

@@ -1,12 +1,12 @@
 //! Checks the znodes that an undo or an import creates in one cluster, and raises the sequence
 //! counters of their directories.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ops::Range;
 use std::sync::OnceLock;
 
 use zooscope_model::{
-    NewChildren, Place, Revision, application_warning, check_change, check_mirrored,
+    NewChildren, Place, Revision, Znode, application_warning, check_change, check_mirrored,
     check_reserved, enclosing_lock, new_children,
 };
 use zooscope_protocol::action::Warning;
@@ -19,6 +19,7 @@ use crate::acl::{Acl, CREATE, DELETE, is_complete};
 use crate::change::{Change, ChangeKind, Data, is_numbered};
 use crate::counters::{Counters, Reordered, Shortfall, counter_after, sequence_number};
 use crate::draft::Decision;
+use crate::numbering::Numbering;
 use crate::probe::{Answer, Probe};
 use crate::side::Side;
 use crate::unused_import::without_imports;
@@ -35,6 +36,8 @@ pub(crate) struct TreeBuilder<'a, P> {
     pub(crate) directories: HashMap<ZnodePath, NewChildren>,
     /// The value that the sequence counter of each directory must reach.
     wanted_counters: HashMap<ZnodePath, u32>,
+    /// The items that producers have added to each directory, and that make way for the new ones.
+    produced: HashMap<ZnodePath, HashSet<ZnodePath>>,
     /// The root of the subtree that contains all changes.
     scope: ZnodePath,
     /// The revision without the znodes that the console has imported. It is computed only if the
@@ -51,6 +54,7 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
             new_children: HashMap::new(),
             directories: HashMap::new(),
             wanted_counters: HashMap::new(),
+            produced: HashMap::new(),
             scope: scope.clone(),
             without_imports: OnceLock::new(),
         }
@@ -165,6 +169,11 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
 
         match decision {
             Decision::Write(_) => {
+                let produced = self.produced.get(&parent);
+                if produced.is_some_and(|items| items.contains(path)) {
+                    self.want_counter(&parent, counter_after(path.name()));
+                }
+
                 self.created.insert(path.clone(), acl);
                 *self.new_children.entry(parent).or_default() += 1;
             }
@@ -300,13 +309,21 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         }
     }
 
+    /// Records that a producer has added this item, which must come after those that the job
+    /// creates in its directory.
+    pub(crate) fn add_produced(&mut self, item: ZnodePath) {
+        let directory = item.parent().unwrap_or_default();
+        self.produced.entry(directory).or_default().insert(item);
+    }
+
     /// Decides which counters are raised. Call it after all znodes are planned.
     pub(crate) async fn counters(&mut self) -> Result<Counters, Refusal> {
         let mut shortfalls = Vec::new();
         let mut untouched = HashSet::new();
         let mut missing_ranges = HashMap::new();
 
-        for (path, wanted) in std::mem::take(&mut self.wanted_counters) {
+        let wanted_counters = std::mem::take(&mut self.wanted_counters);
+        for (path, wanted) in wanted_counters.clone() {
             // Each child that the plan creates raises the counter by one anyway, so only the rest
             // is missing.
             let new = self.new_children.get(&path).copied().unwrap_or(0);
@@ -317,18 +334,7 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
                 continue;
             }
 
-            let probe = &mut self.side.probe;
-            let is_allowed = match self.created.get(&path) {
-                Some(acl) => {
-                    probe.grants(acl, CREATE).await? == Some(true)
-                        && probe.grants(acl, DELETE).await? == Some(true)
-                }
-                None => {
-                    let rights = probe.directory_rights(&path).await?;
-                    rights.create && rights.delete
-                }
-            };
-
+            let is_allowed = self.may_raise(&path).await?;
             if new == 0 && !self.creates(&path) {
                 untouched.insert(path.clone());
             }
@@ -347,7 +353,66 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
 
         missing_ranges.retain(|path, _| !counters.raised.contains_key(path));
         counters.reordered = self.first_reordered(&missing_ranges);
+
+        for numbering in self.numberings(&wanted_counters) {
+            let directory = &numbering.directory;
+            if missing_ranges.contains_key(directory) {
+                continue;
+            }
+
+            if self.may_raise(directory).await? {
+                counters.numberings.push(numbering);
+            } else if counters.unguarded.is_none() && self.side.access.can_see(directory) {
+                counters.unguarded = Some(numbering.directory);
+            }
+        }
         Ok(counters)
+    }
+
+    /// Returns whether the console may create and delete children in a directory.
+    pub(crate) async fn may_raise(&mut self, path: &ZnodePath) -> Result<bool, Refusal> {
+        let probe = &mut self.side.probe;
+
+        Ok(match self.created.get(path) {
+            Some(acl) => {
+                probe.grants(acl, CREATE).await? == Some(true)
+                    && probe.grants(acl, DELETE).await? == Some(true)
+            }
+            None => {
+                let rights = probe.directory_rights(path).await?;
+                rights.create && rights.delete
+            }
+        })
+    }
+
+    /// Returns the directories in which the plan creates children with numbers that producers could
+    /// get, or already have. They are sorted by path.
+    fn numberings(&mut self, wanted_counters: &HashMap<ZnodePath, u32>) -> Vec<Numbering> {
+        let directories = self.created.keys().filter_map(|child| {
+            let number = sequence_number(child.name())?;
+            let (path, wanted) = wanted_counters.get_key_value(&child.parent()?)?;
+            (number < *wanted).then_some((path, *wanted))
+        });
+
+        let mut numberings = Vec::new();
+        for (path, wanted) in BTreeSet::from_iter(directories) {
+            let mirrored = self.side.revision.tree.get(path);
+            let stat = mirrored.filter(|_| !self.creates(path)).map(Znode::stat);
+            let stat = stat.unwrap_or_default();
+
+            let numbering = Numbering {
+                cluster: self.side.cluster.to_owned(),
+                directory: path.clone(),
+                wanted,
+                counter: stat.children_created(),
+                planned_at: stat.pzxid,
+                produced: self.produced.remove(path).unwrap_or_default(),
+            };
+            if numbering.counter < wanted || numbering.early_count() > 0 {
+                numberings.push(numbering);
+            }
+        }
+        numberings
     }
 
     /// Returns the first visible directory in which the plan creates a child with a number that the

@@ -18,7 +18,7 @@ use crate::acl::Acl;
 pub const MAX_BATCH_CHANGES: usize = 1_000;
 /// The maximum size of a batch. Servers before 3.6 accept 512 KiB, which must include the commit
 /// marker. A larger znode gets a batch of its own.
-const MAX_BATCH_BYTES: usize = 480 * 1024;
+pub(crate) const MAX_BATCH_BYTES: usize = 480 * 1024;
 /// The maximum size of the name and ACL of a znode that the console creates for itself: a commit
 /// marker, or the temporary child that raises a counter.
 const OWN_ZNODE_BYTES: usize = 96;
@@ -252,7 +252,7 @@ impl Change {
 
     /// Returns the changes that raise the sequence counter of a directory, split so that each
     /// change fits into a batch.
-    pub(crate) fn raises(path: &ZnodePath, by: u32, limit: RequestLimit) -> Vec<Self> {
+    pub fn raises(path: &ZnodePath, by: u32, limit: RequestLimit) -> Vec<Self> {
         let raise = |by| Self::new(path.clone(), ChangeKind::RaiseCounter { by });
 
         let per_batch = (MAX_BATCH_BYTES / raise(1).request_bytes(limit)).max(1);
@@ -407,7 +407,7 @@ impl Steps {
     }
 }
 
-fn expected_znode(path: &ZnodePath, stat: &Stat) -> ExpectedZnode {
+pub(crate) fn expected_znode(path: &ZnodePath, stat: &Stat) -> ExpectedZnode {
     ExpectedZnode {
         path: path.clone(),
         czxid: stat.czxid,

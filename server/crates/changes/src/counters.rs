@@ -14,6 +14,8 @@ use zooscope_protocol::action::refusal::TreeRefusal;
 use zooscope_protocol::action::{Effect, Warning};
 use zooscope_protocol::fact::protection::{DirectoryKind, RecipeDirectory};
 
+use crate::draft::TreeDraft;
+use crate::numbering::Numbering;
 use crate::to_u32;
 
 /// The largest amount by which one directory's counter is raised. ZooKeeper 3.9.5 needs about two
@@ -21,7 +23,7 @@ use crate::to_u32;
 const MAX_PER_DIRECTORY: u32 = 100_000;
 const MAX_PER_JOB: u32 = 1_000_000;
 const MAX_NAMED: usize = 10;
-const SEQUENCE_DIGITS: usize = 10;
+pub(crate) const SEQUENCE_DIGITS: usize = 10;
 /// A number of this size in a name is probably a timestamp, unless a counter shows otherwise.
 const MIN_TIMESTAMP: u32 = 1_000_000_000;
 
@@ -42,6 +44,10 @@ pub(crate) struct Counters {
     /// The first of these directories in which the job creates a child with a number that the
     /// counter does not reach.
     pub(crate) reordered: Option<Reordered>,
+    pub(crate) numberings: Vec<Numbering>,
+    /// The first directory in which producers could get the numbers of the job's items, and in
+    /// which the console may not rename them.
+    pub(crate) unguarded: Option<ZnodePath>,
 }
 
 /// A directory in which new sequential children would sort before those that a job creates.
@@ -88,9 +94,19 @@ impl Counters {
         }
     }
 
-    pub(crate) fn effect(&self) -> Option<Effect> {
+    /// Hands the numberings to the job, and adds the statements about raised counters and early
+    /// items.
+    pub(crate) fn add_to(&mut self, draft: &mut TreeDraft) {
         let count = to_u32(self.raised.len());
-        (count > 0).then_some(Effect::CountersRaised { count })
+        draft
+            .effects
+            .extend((count > 0).then_some(Effect::CountersRaised { count }));
+
+        let count = self.numberings.iter().map(Numbering::early_count).sum();
+        draft.warn((count > 0).then_some(Warning::EarlyItemsRenumbered { count }));
+
+        draft.unguarded = draft.unguarded.take().or(self.unguarded.take());
+        draft.job.numberings.append(&mut self.numberings);
     }
 
     /// Returns the warning about the counters that stay too low. It lists the locks and queues that

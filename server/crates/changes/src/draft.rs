@@ -26,6 +26,8 @@ pub struct TreeDraft {
     /// path of that lock, and the refusal. The result of the job counts as complete without these
     /// znodes.
     pub(crate) lock_members: Vec<(ZnodePath, Refusal)>,
+    /// A directory whose producers must be stopped if the job has several transactions.
+    pub(crate) unguarded: Option<ZnodePath>,
     /// The protected znodes that the job changes. The server checks them all together, so that a
     /// single refusal can name all missing policy rules.
     pub protected: Vec<ProtectedZnodes>,
@@ -60,6 +62,7 @@ impl TreeDraft {
             excluded: Vec::new(),
             left_out_subtrees: Vec::new(),
             lock_members: Vec::new(),
+            unguarded: None,
             protected: Vec::new(),
             warnings: Vec::new(),
             effects: Vec::new(),
@@ -84,9 +87,18 @@ impl TreeDraft {
         excluded.chain(members).next()
     }
 
-    /// Adds the statements about znodes that are left out, and about large ones. Call it after all
-    /// parts are planned.
+    /// Adds the statements about running producers, about znodes that are left out, and about large
+    /// ones. Call it after all parts are planned.
     pub(crate) fn describe_exceptions(&mut self) {
+        let has_numberings = !self.job.numberings.is_empty();
+        if (has_numberings || self.unguarded.is_some()) && self.job.batch_count() > 1 {
+            self.effects
+                .extend(has_numberings.then_some(Effect::NewItemsGoBehind));
+
+            let directory = self.unguarded.as_ref().map(Into::into);
+            self.warn(directory.map(|directory| Warning::ProducersMustStop { directory }));
+        }
+
         if let Some((first, others)) = self.left_out_subtrees.split_first() {
             self.warn([Warning::SubtreesLeftOut {
                 first: first.into(),

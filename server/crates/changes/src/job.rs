@@ -8,6 +8,7 @@ use zooscope_protocol::action::job::{PlannedChange, PlannedChanges, WriteKind};
 use zooscope_protocol::{Action, Permission, Plan, ZnodePath};
 
 use crate::change::{Change, ChangeKind, Data, Saving, Steps, batches, hash_part};
+use crate::numbering::Numbering;
 use crate::to_u32;
 
 /// The changes of a job, in the order of their execution.
@@ -15,6 +16,8 @@ use crate::to_u32;
 pub struct TreeJob {
     pub parts: Vec<Part>,
     pub saving: Saving,
+    /// The directories in which producers could get the numbers of the job's items.
+    pub numberings: Vec<Numbering>,
 }
 
 /// A consecutive run of a job's changes in one cluster. No batch spans two parts.
@@ -62,9 +65,13 @@ impl TreeJob {
         self.changes().map(size).sum()
     }
 
+    /// The number of transactions, if no client interferes. Renaming the early items of a directory
+    /// counts as one.
     pub fn batch_count(&self) -> usize {
         let count = |part: &Part| batches(&part.changes, part.limit).count();
-        self.parts.iter().map(count).sum()
+        let renamings = self.numberings.iter().filter(|it| it.early_count() > 0);
+
+        self.parts.iter().map(count).sum::<usize>() + renamings.count()
     }
 
     pub fn digest(&self, salt: &str) -> String {

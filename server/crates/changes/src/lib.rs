@@ -7,6 +7,7 @@ mod counters;
 mod draft;
 mod job;
 mod moves;
+mod numbering;
 mod probe;
 mod promise;
 mod quotas;
@@ -26,6 +27,7 @@ pub use change::{
 pub use counters::counter_after;
 pub use draft::TreeDraft;
 pub use job::{Part, TreeJob};
+pub use numbering::{Numbering, Renaming, Renumbering};
 pub use probe::{AclAnswer, Answer, DataAnswer, DirectoryRights, Probe};
 pub use promise::{promise_steps, saved_content};
 pub use saved::{SavedChange, SavedTransaction, ZnodeSnapshot};

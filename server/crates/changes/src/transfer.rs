@@ -7,6 +7,7 @@ mod acl_order;
 mod deletions;
 mod input;
 mod merges;
+mod produced;
 
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
@@ -33,6 +34,7 @@ pub use self::input::{
 use self::acl_order::widened_rights;
 use self::deletions::{check_deletable, deletes_inside_lock, deletions};
 use self::merges::check_merges;
+use self::produced::ProducedItems;
 use crate::acl::Acl;
 use crate::builder::{TreeBuilder, parent_acl_unknown};
 use crate::change::{Change, ChangeKind, Data, MovedTo, Saving, Source, data_length};
@@ -89,7 +91,13 @@ pub async fn plan_transfer<'a, P: Probe>(
     source: TransferSource<'a, P>,
     target: Side<'a, P>,
 ) -> Result<TransferDraft, Refusal> {
+    let produced = ProducedItems::find(input, source.file(), target.revision);
+    let input = produced.as_ref().map_or(input, |it| it.free_names(input));
+
     let mut planner = TransferPlanner::new(input, source, target);
+    for item in produced.iter().flat_map(|produced| &produced.paths) {
+        planner.target.add_produced(item.clone());
+    }
     planner.warn_about_source();
 
     planner.prefetch_source_acls().await?;
@@ -581,7 +589,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         // The walk through the source has not seen the parent of the top znode.
         self.target.want_counter_after(&self.request.to);
 
-        let counters = self.target.counters().await?;
+        let mut counters = self.target.counters().await?;
         counters.check_order(self.request.allow_reorder)?;
 
         let writes = std::mem::take(&mut self.writes);
@@ -589,7 +597,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         self.writes
             .extend(self.target.with_raises(writes, &counters));
 
-        self.draft.effects.extend(counters.effect());
+        counters.add_to(&mut self.draft);
         if counters.too_low.is_empty() {
             return Ok(());
         }

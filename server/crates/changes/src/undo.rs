@@ -6,8 +6,9 @@
 
 mod cluster;
 mod last_copies;
+mod produced;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use zooscope_model::{Revision, TreeLimit, deletable_tree, target};
 use zooscope_protocol::action::job::JobAction;
@@ -20,6 +21,7 @@ pub use self::last_copies::{LiveTree, UndoneTransfer};
 use self::cluster::ClusterUndo;
 use self::last_copies::{keep_last_copies, last_copies_warnings};
 use crate::draft::TreeDraft;
+use crate::job::Part;
 use crate::probe::Probe;
 use crate::saved::{SavedChange, SavedTransaction, ZnodeSnapshot};
 use crate::side::{Access, Side};
@@ -89,6 +91,8 @@ pub async fn plan_undo<P: Probe>(
         }
     }
 
+    restore_in_order(&mut draft.job.parts);
+
     let is_move = input.transfer.is_some_and(|transfer| transfer.is_move);
     for undo in clusters.into_values() {
         let count = undo.vanished;
@@ -117,6 +121,26 @@ pub async fn plan_undo<P: Probe>(
 
     describe(&mut draft, input.access);
     Ok(draft)
+}
+
+/// Sorts an undo that only returns znodes to existing directories, so that a running consumer gets
+/// the items of a queue in their order. Any other undo must reverse the order of its action.
+fn restore_in_order(parts: &mut [Part]) {
+    let changes = || parts.iter().flat_map(|part| &part.changes);
+    if !changes().all(|change| change.permission() == Permission::Create) {
+        return;
+    }
+
+    let created: HashSet<&ZnodePath> = changes().map(|change| &change.path).collect();
+    let mut parents = changes().filter_map(|change| change.path.parent());
+    if parents.any(|parent| created.contains(&parent)) {
+        return;
+    }
+
+    for part in parts.iter_mut() {
+        part.changes.sort_by(|a, b| a.path.cmp(&b.path));
+    }
+    parts.sort_by_key(|part| part.changes.first().map(|change| change.path.clone()));
 }
 
 fn saved_in<'a>(

@@ -26,10 +26,10 @@ pub use marker::CommitMarker;
 pub use plan::{
     CheckedTree, NewChildren, TreeGrowth, TreeLimit, acl_tree, application_warning, check_change,
     check_mirrored, check_new_path, check_reserved, checked_data_warning, deletable_tree,
-    enclosing_lock, is_item_away, is_item_free, item_claim, lock_of_member, marker_of_plan,
-    messages_warning, movable_tree, new_children, origins_warning, plan, plan_batch,
-    plan_following, plan_unreadable_deletion, recipe_directory, replay_warning, size_warning,
-    target, unchecked_locks,
+    enclosing_lock, is_item_away, is_item_free, is_item_taken, item_claim, lock_of_member,
+    marker_of_plan, messages_warning, movable_tree, new_children, origins_warning, plan,
+    plan_batch, plan_following, plan_unreadable_deletion, recipe_directory, replay_warning,
+    size_warning, target, unchecked_locks,
 };
 pub use recognize::catalog::Catalog;
 pub use recognize::family_patterns::family_pattern;

@@ -48,6 +48,7 @@ pub use dead_letter::{origins_warning, replay_warning};
 pub(crate) use fix::fixes;
 pub use holder::unchecked_locks;
 pub(crate) use items::check_allowed;
+pub use items::is_item_taken;
 pub use left_out::check_mirrored;
 pub use messages::messages_warning;
 pub use new_children::{NewChildren, item_claim, new_children};

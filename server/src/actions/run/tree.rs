@@ -6,6 +6,7 @@
 //! The plan may be minutes old, so each batch first reads two kinds of znodes again: the originals
 //! that it copies, and the copies of the znodes that it deletes as part of a move.
 
+mod counters;
 mod evidence;
 mod move_notice;
 mod writer;
@@ -19,6 +20,7 @@ use zooscope_protocol::action::job::StopReason;
 use zooscope_protocol::action::refusal::{ExecutionRefusal, TreeRefusal};
 use zooscope_protocol::{Permission, Refusal, RefusalCode, ZnodePath};
 
+use self::counters::CounterWatch;
 use self::evidence::{Evidence, Skipped, refused_changes};
 use self::move_notice::{CrossMove, PostedNotice};
 use self::writer::{PartWriter, Setback};
@@ -34,6 +36,7 @@ struct TreeRunner<'a> {
     job: &'a RunningJob,
     tree: &'a TreeJob,
     state: BatchState,
+    counters: CounterWatch<'a>,
     cross_move: Option<&'a CrossMove>,
     notice: Option<PostedNotice>,
     /// The znodes whose creation or update was skipped. A move must not delete the original of such
@@ -53,6 +56,7 @@ pub(super) async fn run_tree(job: &RunningJob, tree: &TreeJob) -> Result<(), Sto
         job,
         tree,
         state: BatchState::new(MAX_BATCH_CHANGES),
+        counters: CounterWatch::new(tree),
         cross_move: cross_move.as_ref(),
         notice: None,
         unwritten: HashSet::new(),
@@ -93,7 +97,28 @@ impl<'a> TreeRunner<'a> {
         for part in &self.tree.parts {
             self.run_part(part).await?;
         }
+
+        for part in self.counters.open_parts() {
+            while let Err(setback) = self.finish_counters(part).await {
+                self.recover(Err(setback), &[]).await?;
+            }
+        }
         Ok(())
+    }
+
+    async fn finish_counters(&mut self, part: &Part) -> Result<(), Setback> {
+        let caller = self.job.caller.in_cluster(&part.cluster)?;
+        self.job.wait_until_live(&caller.mirror).await?;
+
+        let mut writer = PartWriter {
+            job: self.job,
+            caller: &caller,
+            part,
+            session: self.session(&part.cluster).await?,
+            saving: self.tree.saving,
+            state: &mut self.state,
+        };
+        self.counters.finish(&mut writer).await
     }
 
     /// Posts the notice of a move between clusters. Does nothing if the current session for the
@@ -169,7 +194,7 @@ impl<'a> TreeRunner<'a> {
     async fn try_batch(
         &mut self,
         caller: &Caller,
-        part: &Part,
+        part: &'a Part,
         batch: &mut Vec<&'a Change>,
     ) -> Result<(), Setback> {
         self.remove_blocked(batch);
@@ -184,6 +209,11 @@ impl<'a> TreeRunner<'a> {
             return Ok(());
         }
 
+        if let Some(end) = self.counters.early_end(part, batch) {
+            self.state.batch_limit = end;
+            return Ok(());
+        }
+
         let mut writer = PartWriter {
             job: self.job,
             caller,
@@ -192,10 +222,17 @@ impl<'a> TreeRunner<'a> {
             saving: self.tree.saving,
             state: &mut self.state,
         };
+        // Settling a directory takes time, so the next attempt reads the evidence again.
+        if self.counters.prepare(&mut writer, batch).await? {
+            return Ok(());
+        }
         let (audit_id, result) = writer.write(evidence.steps(batch)).await?;
 
         match result {
-            Ok(commit) => self.conclude(batch, &audit_id, commit),
+            Ok(commit) => {
+                self.counters.count_commit(part, batch);
+                self.conclude(batch, &audit_id, commit)
+            }
             Err(Failure::Refused { refusal, .. }) if is_transient(&refusal) => {
                 // Finding out that no ACL was replaced has raised the versions of all these ACLs,
                 // so the planned changes no longer apply.
@@ -205,6 +242,10 @@ impl<'a> TreeRunner<'a> {
                 Err(refusal.into())
             }
             Err(Failure::Refused { refusal, path }) => {
+                // A producer may have taken one of the batch's numbers at the last moment.
+                if self.counters.prepare(&mut writer, batch).await? {
+                    return Ok(());
+                }
                 let session = writer.session;
 
                 // Smaller batches lose less work to the next conflict. If the refusal names no

@@ -8,7 +8,7 @@ use zooscope_protocol::action::Transfer;
 use zooscope_protocol::action::job::JobAction;
 use zooscope_protocol::cluster::files::Certainty;
 use zooscope_protocol::tree::compare::{ComparisonCounts, ZnodeDifference};
-use zooscope_protocol::{Action, ZnodePath};
+use zooscope_protocol::{Action, Timestamp, ZnodePath};
 
 use crate::acl::Acl;
 use crate::side::Side;
@@ -65,6 +65,8 @@ pub struct ImportedFile<'a> {
     pub has_acls: bool,
     /// Whether the file contains only selected subtrees below its root.
     pub is_partial: bool,
+    /// When the file was exported. `None` for a file of another tool.
+    pub exported_at: Option<Timestamp>,
     /// How certain the file's content is, if the file was exported from a data directory.
     pub certainty: Option<Certainty>,
     /// Whether the file's format stores ephemeral znodes as if they were persistent.

@@ -18,6 +18,7 @@ use zooscope_protocol::action::refusal::{TreeRefusal, ZnodeRefusal};
 use zooscope_protocol::action::{ConsumerLibrary, Restore, Warning};
 use zooscope_protocol::{Action, Item, Refusal, Stat, ZnodePath};
 
+use super::produced::produced_items;
 use super::saved_in;
 use crate::builder::TreeBuilder;
 use crate::change::{Change, ChangeKind, Data, acl_hash, data_hash, is_numbered};
@@ -85,10 +86,25 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         }
 
         side.probe.prefetch_acls(with_acl).await?;
-        let current = side.probe.data_hashes(&with_data).await?;
+        let mut current = side.probe.data_hashes(&with_data).await?;
+
+        // The job renames the items of producers, so their names count as free.
+        let produced = produced_items(side.revision, transactions, side.cluster, &current);
+        let mut builder = TreeBuilder::new(side, scope);
+        for (directory, items) in produced {
+            let is_visible = items.iter().all(|item| builder.side.access.can_see(item));
+            if !is_visible || !builder.may_raise(&directory).await? {
+                continue;
+            }
+
+            for item in items {
+                current.remove(&item);
+                builder.add_produced(item);
+            }
+        }
 
         Ok(Self {
-            builder: TreeBuilder::new(side, scope),
+            builder,
             scope: scope.clone(),
             allow_reorder,
             current,
@@ -373,7 +389,7 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
     /// Completes the draft after all transactions are planned: adds the changes that raise sequence
     /// counters, and the warnings about directories that lose or gain children.
     pub(super) async fn finish(mut self, draft: &mut TreeDraft) -> Result<(), Refusal> {
-        let counters = self.builder.counters().await?;
+        let mut counters = self.builder.counters().await?;
         counters.check_order(self.allow_reorder)?;
         let mut existing_raises = self.builder.raises_of_existing(&counters);
 
@@ -387,7 +403,7 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
                 .extend(self.builder.with_raises(changes, &counters));
         }
 
-        draft.effects.extend(counters.effect());
+        counters.add_to(draft);
         draft.warn(counters.warning(self.builder.side.revision));
 
         let side = &mut self.builder.side;

@@ -199,6 +199,7 @@ impl<'a> Mirrored<'a> {
             content: self.ensemble,
             has_acls: true,
             is_partial: false,
+            exported_at: None,
             certainty: None,
             may_have_ephemerals: false,
             lock_members: None,

@@ -208,6 +208,20 @@ impl<'a> QueuedItem<'a> {
     }
 }
 
+/// Whether a consumer has claimed an item, or seems to have. `false` if the znode is not an item.
+pub fn is_item_taken(state: &ClusterState, item: &ZnodePath) -> bool {
+    let directory = item.parent().unwrap_or_default();
+    let queue = queue_with_items(state, &directory);
+    let Some(((_, queue), znode)) = queue.zip(state.tree.get(item)) else {
+        return false;
+    };
+
+    let name = item.name();
+    let items = state.items(queue);
+    items.is_some_and(|items| items.claim(name).is_some())
+        || likely_claim(state, queue, name, znode).is_some()
+}
+
 /// Returns the znode that counts as an item's claim while the queue's directory of claims is
 /// unknown: an ephemeral one that has the item's name, is younger, and belongs to no other queue or
 /// lock.

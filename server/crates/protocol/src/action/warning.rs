@@ -286,6 +286,22 @@ worded_fact! {
             max: u32,
         },
 
+        /// Producers have added `count` items whose numbers are too low, because the sequence
+        /// counter of their directory has restarted.
+        #[sentence(
+            "The job gives new numbers to {} that producers have added since the queue was created \
+             again, so that the old items come first. The producers' items keep their order.",
+            counted(*count, "item")
+        )]
+        EarlyItemsRenumbered { count: u32 },
+
+        /// The job cannot rename the items that producers add to `directory` while it runs.
+        #[sentence(
+            "Stop the producers of `{directory}` until the job has ended. A new item could take the \
+             name of an old one, and the console needs DELETE permission there to rename it."
+        )]
+        ProducersMustStop { directory: FactPath },
+
         /// Some znodes are skipped. The plan lists each of them with the reason.
         #[sentence(match count {
             1 => "1 znode is left out. The plan lists the reason.".into(),

@@ -172,6 +172,7 @@ fn imported_file(file: &TreeFile) -> ImportedFile<'_> {
         content: file,
         has_acls: file.has_acls,
         is_partial: file.is_partial,
+        exported_at: file.exported_at,
         certainty: file.certainty,
         may_have_ephemerals: file.may_have_ephemerals,
         lock_members: file.lock_members.as_ref(),

@@ -201,6 +201,12 @@ worded_fact! {
         #[sentence(counters_raised(*count))]
         CountersRaised { count: u32 },
 
+        #[sentence(
+            "Items that producers add during the job may get new numbers, so that they come after \
+             the old ones."
+        )]
+        NewItemsGoBehind,
+
         #[sentence(match count {
             1 => "The old data is written back.".into(),
             _ => format!("The old data of {count} znodes is written back."),
@@ -589,7 +595,7 @@ fn counters_raised(count: u32) -> String {
         count => format!("counters of {count} directories are"),
     };
     format!(
-        "The sequence {directories} raised, so that new items and contenders come after the old ones. Clients should not use them before this has finished."
+        "The sequence {directories} raised, so that new items and contenders come after the old ones. Contenders that arrive before this has finished get low numbers."
     )
 }
 

@@ -188,6 +188,7 @@ fn znode_effects() -> Vec<Effect> {
         Effect::RestoredAsPersistent,
         Effect::CountersRaised { count: 1 },
         Effect::CountersRaised { count: 4 },
+        Effect::NewItemsGoBehind,
         Effect::OldDataRestored { count: 1 },
         Effect::OldDataRestored { count: 4 },
         Effect::AclsRestored { count: 1 },

@@ -253,6 +253,10 @@ fn znode_warnings() -> Vec<Warning> {
             more: 2,
             max: 100_000,
         },
+        Warning::EarlyItemsRenumbered { count: 3 },
+        Warning::ProducersMustStop {
+            directory: path("jobs"),
+        },
         Warning::ZnodesLeftOut { count: 1 },
         Warning::ZnodesLeftOut { count: 4 },
         Warning::SubtreesLeftOut {
