@@ -27,10 +27,9 @@ use crate::config::Cluster;
 /// The limit on trial transactions for one plan. Each of them adds an entry to ZooKeeper's
 /// transaction log.
 const MAX_TRIALS: usize = 2_000;
-/// The number of ACL requests that are sent together, so that they share system calls. It stays
-/// below the 1,000 outstanding requests at which a server throttles all clients
-/// (`globalOutstandingLimit`).
-const ACL_BURST: usize = 400;
+/// The number of ACL requests that are sent together, so that they share system calls. An ACL can
+/// have 1 MiB, so their replies stay within the 128 MiB that a session may have in flight.
+const ACL_BURST: usize = 124;
 const TRIAL_NAME: &str = "zooscope-trial";
 
 /// The probe for one plan in one cluster. It uses a session with the permissions for actions, and
