@@ -23,6 +23,9 @@ use crate::zookeeper::{
     Error, Listing, Reaction, Read, ReadResult, STAT_BYTES, SessionHandle, ZnodeSizes, names_bytes,
 };
 
+/// What a request costs if its caller leaves before the answer. The server builds the reply anyway.
+const UNANSWERED_BYTES: usize = 1024 * 1024;
+
 /// The listing of a directory, with its child watch if one was set. It is `None` if the directory
 /// is gone or not readable.
 type ListResult = Option<(Listing, Option<ChildWatch>)>;
@@ -257,9 +260,9 @@ impl Reader {
         turn.requests = requests;
 
         let answer = retry_throttled(|| request().inspect(|answer| self.note_throttling(answer)));
-        let answer = answer.await?;
-        turn.bytes = size(&answer);
-        Ok(answer)
+        let answer = answer.await;
+        turn.bytes = answer.as_ref().map_or(0, size);
+        answer
     }
 
     /// Waits for the account's earlier requests and for its budget, and measures the server's load
@@ -287,7 +290,7 @@ impl Reader {
             account,
             sent,
             requests: 1,
-            bytes: 0,
+            bytes: UNANSWERED_BYTES,
             _queue: queue,
         }
     }
@@ -306,15 +309,18 @@ impl Reader {
         let mut pending = VecDeque::from(paths);
         let mut znodes = Vec::new();
         while !pending.is_empty() {
-            let target_bytes = self.throttle.lock().update_batch_bytes();
-            let batch = self.sizer.lock().next_batch(target_bytes, &mut pending);
-            let results = match account {
-                Account::Mirror => self.read(&batch).await?,
-                // These znodes say nothing about the usual size.
-                _ => {
-                    self.send_batch(account, &batch, ZnodeSizes::Unknown, shorten_data)
-                        .await?
-                }
+            let (batch, results) = if account == Account::Mirror {
+                let target_bytes = self.throttle.lock().update_batch_bytes();
+                let batch = self.sizer.lock().next_batch(target_bytes, &mut pending);
+                let results = self.read(&batch).await?;
+                (batch, results)
+            } else {
+                // The tracker has sized this batch, and its znodes say nothing about the usual
+                // size.
+                let batch: Vec<_> = pending.drain(..).map(Read::Data).collect();
+                let results = self.send_batch(account, &batch, ZnodeSizes::Unknown, shorten_data);
+                let results = results.await?;
+                (batch, results)
             };
             for (read, result) in batch.into_iter().zip(results) {
                 let path = read.into_path();

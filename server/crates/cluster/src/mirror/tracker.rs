@@ -20,6 +20,7 @@ mod checks;
 mod child_events;
 mod child_watches;
 mod dirty;
+mod large;
 mod listings;
 mod lock_polls;
 mod messages;
@@ -128,11 +129,9 @@ impl Tracker {
         parts.updates.follow_bunches(&parts.backlog, &step);
 
         parts.take_input(input, &mut step)?;
-        parts
-            .backlog
-            .dirty
-            .check_size()
-            .map_err(Interruption::Failed)?;
+        for dirty in [&parts.backlog.dirty, &parts.backlog.large.dirty] {
+            dirty.check_size().map_err(Interruption::Failed)?;
+        }
         parts.keep_up(&mut step);
         step.publish_tree(parts.backlog.has_private_znodes());
         parts.advance(&mut step);
@@ -192,6 +191,7 @@ impl Parts {
             Input::Suspect(paths) => self.backlog.mark_all(paths, step),
             Input::Refresh(id, goal) => {
                 self.updates.hurry(step);
+                self.backlog.large.end_pause();
                 self.refreshes
                     .insert(id, Refresh::start(id, goal, &mut self.backlog, step));
             }

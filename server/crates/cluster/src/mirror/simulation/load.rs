@@ -238,29 +238,83 @@ async fn search_of_large_znodes_does_not_delay_locks() {
 
 #[tokio::test(start_paused = true)]
 async fn large_hot_znode_does_not_delay_locks() {
-    let simulation = Simulation::start(STRICT, Rng::with_seed(0));
-    simulation.commit(directory("/models", [900_000]));
-    simulation.settle().await.unwrap();
-    sleep(SECOND).await;
-    simulation.take_replies();
+    let hot = child("/models", 0);
+    let fill = |path: &ZnodePath| Write::SetLength(path.clone(), 900_000);
+    let toggle = |path: ZnodePath, step: u32| match step % 2 {
+        0 => vec![create(path, false)],
+        _ => vec![Write::Delete(path)],
+    };
+    let loads: [(&str, &dyn Fn(u32) -> Vec<Write>); 4] = [
+        ("writes", &|_| vec![fill(&hot)]),
+        ("creations", &|step| match step % 2 {
+            0 => vec![Write::Delete(hot.clone())],
+            _ => vec![create(hot.clone(), false), fill(&hot)],
+        }),
+        ("children", &|step| toggle(child(hot.as_str(), 0), step)),
+        ("members", &|step| toggle(member(&hot, step / 2), step)),
+    ];
 
+    for (name, load) in loads {
+        let simulation = Simulation::start(STRICT, Rng::with_seed(0));
+        simulation.commit(directory("/models", [900_000]));
+        simulation.settle().await.unwrap();
+        sleep(SECOND).await;
+        simulation.take_replies();
+
+        let write = async {
+            for step in 0.. {
+                simulation.commit(load(step));
+                sleep(Duration::from_millis(30)).await;
+                assert!(simulation.mirror.stats().is_live, "{name}");
+            }
+        };
+        let longest = tokio::select! {
+            longest = simulation.longest_handover(3 * SECOND) => longest,
+            () = write => unreachable!(),
+        };
+        assert!(longest <= Duration::from_millis(10), "{name}: {longest:?}");
+
+        let mut replies = simulation.take_replies();
+        replies.retain(|bytes| *bytes > 900_000);
+        assert!((1..=15).contains(&replies.len()), "{name}: {replies:?}");
+        simulation.settle().await.unwrap();
+    }
+}
+
+/// The items arrive faster than the budget allows, so the mirror cannot read them all.
+#[tokio::test(start_paused = true)]
+async fn queue_of_large_items_does_not_delay_locks() {
+    let simulation = Simulation::start(STRICT, Rng::with_seed(0));
+    simulation.commit([create(path("/queue"), false)]);
+    simulation.settle().await.unwrap();
+
+    let item = |number: u32| path(&format!("/queue/item-{number:010}"));
     let write = async {
-        loop {
-            simulation.commit([Write::SetLength(child("/models", 0), 900_000)]);
-            sleep(Duration::from_millis(30)).await;
-            assert!(simulation.mirror.stats().is_live);
+        for number in 0.. {
+            let fill = Write::SetLength(item(number), 900_000);
+            simulation.commit([create(item(number), false), fill]);
+            sleep(Duration::from_millis(25)).await;
+            simulation.commit([Write::Delete(item(number))]);
         }
     };
     let longest = tokio::select! {
-        longest = simulation.longest_handover(5 * SECOND) => longest,
-        never = write => never,
+        longest = simulation.longest_handover(3 * SECOND) => longest,
+        () = write => unreachable!(),
     };
     assert!(longest <= Duration::from_millis(10), "{longest:?}");
-
-    let mut replies = simulation.take_replies();
-    replies.retain(|bytes| *bytes > 900_000);
-    assert!((15..=21).contains(&replies.len()), "{}", replies.len());
     simulation.settle().await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_large_znodes_that_shrink_are_read_together() {
+    let simulation = Simulation::start(Setting::PLAIN, Rng::with_seed(0));
+    simulation.commit(directory("/a", vec![66_000; 1_500]));
+    simulation.settle().await.unwrap();
+
+    let start = Instant::now();
+    simulation.commit((0..1_500).map(|number| Write::SetLength(child("/a", number), 5)));
+    assert!(simulation.mirror.refresh(Reread::Nothing).await);
+    assert!(start.elapsed() < SECOND, "{:?}", start.elapsed());
 }
 
 #[tokio::test(start_paused = true)]

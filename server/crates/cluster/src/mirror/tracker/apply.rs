@@ -297,16 +297,17 @@ impl<'a> Applier<'a, '_> {
             Children::Explained { deleted_members } => {
                 // Members behind a dirty one that has not been read yet must wait for it, or one of
                 // them could seem to hold the lock.
-                let first_unread = self
-                    .backlog
-                    .dirty
-                    .members_of(path)
-                    .take(2 * MAX_SMALL_DIRECTORY)
-                    .find(|key| {
-                        self.step.tree.get(&key.path).is_none()
-                            && !self.update.reads.contains_key(key)
+                let first_unread = [&self.backlog.dirty, &self.backlog.large.dirty]
+                    .into_iter()
+                    .filter_map(|dirty| {
+                        let mut members = dirty.members_of(path).take(2 * MAX_SMALL_DIRECTORY);
+                        let unread = members.find(|key| {
+                            self.step.tree.get(&key.path).is_none()
+                                && !self.update.reads.contains_key(key)
+                        });
+                        unread?.number
                     })
-                    .and_then(|key| key.number);
+                    .min();
                 (deleted_members, Some(Admission::Explained { first_unread }))
             }
             Children::Unknown => return,

@@ -13,20 +13,16 @@ use zooscope_protocol::{EventKind, ZnodePath};
 use super::child_events::ChildEvents;
 use super::child_watches::ChildWatches;
 use super::dirty::DirtyPaths;
+use super::large::LargeZnodes;
 use super::listings::Listings;
 use super::messages::{News, ScanGaps, Setup};
 use super::step::Step;
-use crate::zookeeper::{ZnodeEvent, data_bytes};
-
-/// A znode with this much data takes 4 ms of the default read budget.
-const LARGE_ZNODE_BYTES: usize = 64 * 1024;
+use crate::zookeeper::ZnodeEvent;
 
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     pub(super) dirty: DirtyPaths,
-    /// The large znodes that may have changed. They are read apart from `dirty`, so that no lock
-    /// waits for their data.
-    pub(super) large: DirtyPaths,
+    pub(super) large: LargeZnodes,
     pub(super) listings: Listings,
     /// When the oldest change that the running update handles was noticed.
     pub(super) updating_since: Option<Instant>,
@@ -66,14 +62,13 @@ impl Backlog {
             .flatten();
 
         match setup.leave_out.place(&event.path) {
-            Place::Mirrored | Place::Top => match directory {
-                Some(directory) => {
+            Place::Mirrored | Place::Top => {
+                if let Some(directory) = directory {
                     self.child_events.record(directory.clone(), &event);
-                    self.dirty.mark(directory, now);
-                    self.dirty.mark(event.path, now);
+                    self.mark(directory, tree, now);
                 }
-                None => self.mark_by_size(event.path, tree, now),
-            },
+                self.mark(event.path, tree, now);
+            }
             Place::Child => self.changed_tops.extend(directory),
             Place::Deeper => {}
         }
@@ -86,7 +81,7 @@ impl Backlog {
         // enough to read the directory's stat for now. Without a recursive watch, only a listing
         // can show what has changed.
         if step.setup.has_recursive_watch {
-            self.dirty.mark(directory, step.now);
+            self.mark(directory, &step.tree, step.now);
         } else {
             self.listings.request(&directory, step.now);
         }
@@ -94,15 +89,15 @@ impl Backlog {
 
     pub(super) fn mark_all(&mut self, paths: impl IntoIterator<Item = ZnodePath>, step: &Step<'_>) {
         for path in paths.into_iter().filter(|path| step.setup.mirrors(path)) {
-            self.mark_by_size(path, &step.tree, step.now);
+            self.mark(path, &step.tree, step.now);
         }
     }
 
-    fn mark_by_size(&mut self, path: ZnodePath, tree: &Tree, now: Instant) {
-        let bytes = tree.get(&path).map_or(0, |znode| data_bytes(&znode.stat()));
-        match bytes {
-            ..LARGE_ZNODE_BYTES => self.dirty.mark(path, now),
-            _ => self.large.mark(path, now),
+    fn mark(&mut self, path: ZnodePath, tree: &Tree, now: Instant) {
+        if self.large.includes(&path, tree) {
+            self.large.dirty.mark(path, now);
+        } else {
+            self.dirty.mark(path, now);
         }
     }
 
@@ -113,7 +108,7 @@ impl Backlog {
         let times = [
             self.updating_since,
             self.dirty.oldest(),
-            self.large.oldest(),
+            self.large.dirty.oldest(),
             self.listings.oldest(),
         ];
         times.into_iter().flatten().min()
@@ -149,6 +144,7 @@ impl Backlog {
             .oldest()
             .map_or(step.now, |oldest| oldest.min(step.now));
         self.listings.forget_pauses_before(oldest);
+        self.large.forget_old_sizes(step.now);
 
         self.private_parents.retain(|path| {
             let directory = step.tree.get(path);

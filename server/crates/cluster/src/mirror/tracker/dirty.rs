@@ -95,6 +95,11 @@ impl DirtyPaths {
         reads
     }
 
+    /// The path that [`Self::take`] returns next.
+    pub(super) fn first(&self) -> Option<&Key> {
+        self.by_time.first().map(|(_, key)| key)
+    }
+
     pub(super) fn oldest(&self) -> Option<Instant> {
         self.by_time.first().map(|(since, _)| *since)
     }

@@ -1,11 +1,10 @@
 //! Works through the backlog, the oldest change first. Only one update runs at a time, so that
 //! replies are applied in the server's order.
 //!
-//! An update reads dirty znodes, or one large znode, or it lists directories and then reads them
+//! An update reads dirty znodes, or a few large ones, or it lists directories and then reads them
 //! together with their new children.
 
 use std::collections::{BTreeMap, HashSet};
-use std::time::Duration;
 
 use tokio::time::Instant;
 use zooscope_model::{Record, has_unique_name};
@@ -21,9 +20,6 @@ use crate::mirror::budget::Account;
 use crate::zookeeper::{Listing, names_bytes};
 
 const MAX_PATHS_AT_ONCE: usize = 2_000;
-/// How long a changed large znode waits for its read. A znode that changes all the time is then
-/// read only four times a second, which keeps the connection free for other replies.
-const LARGE_ZNODE_DELAY: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Default)]
 pub(super) struct Updates {
@@ -37,7 +33,7 @@ pub(super) struct Updates {
     /// Whether the last update began with listings. Listings and reads of dirty znodes take turns,
     /// so that retries of one kind cannot block the other.
     has_just_listed: bool,
-    /// Whether the last update read a large znode. Any other work goes first then.
+    /// Whether the last update read large znodes. Any other work goes first then.
     has_just_read_large: bool,
     /// The earliest time for the next listings, which keeps small directories within their share of
     /// the read budget. Each large directory has its own pause instead.
@@ -72,9 +68,9 @@ impl Updates {
 
     /// Starts the next update, unless one is running.
     ///
-    /// Listings go first, but alternate with reads of dirty znodes while both are due. A large
-    /// znode takes at most every second update, and only when its read need not wait for the
-    /// budget. Work that is not due yet schedules a later step through [`Step::is_due`].
+    /// Listings go first, but alternate with reads of dirty znodes while both are due. Large znodes
+    /// take at most every second update. Work that is not due yet schedules a later step through
+    /// [`Step::is_due`].
     pub(super) fn advance(&mut self, backlog: &mut Backlog, step: &mut Step<'_>) {
         if self.current.is_some() {
             return;
@@ -85,13 +81,7 @@ impl Updates {
         let oldest_listing = backlog.listings.oldest();
         let may_list = oldest_listing.is_some_and(|since| step.is_due(since))
             && self.next_listing.is_none_or(|at| step.is_due(at));
-        let oldest_large = backlog.large.oldest();
-        let may_read_large = oldest_large
-            .is_some_and(|since| step.is_due(since + LARGE_ZNODE_DELAY))
-            && step
-                .moment
-                .large_znodes_due
-                .is_none_or(|at| step.is_due(at));
+        let may_read_large = backlog.large.is_due(step);
 
         let mut update = Update {
             started: step.now,
@@ -103,7 +93,7 @@ impl Updates {
         self.has_just_read_large =
             may_read_large && !(self.has_just_read_large && (may_list || may_read));
         if self.has_just_read_large {
-            update.reads = backlog.large.take(1);
+            update.reads = backlog.large.take(&step.tree);
             self.read(Account::LargeZnodes, update, backlog, step);
         } else if may_list && !(may_read && self.has_just_listed) {
             self.has_just_listed = true;
@@ -226,6 +216,12 @@ impl Updates {
         backlog: &mut Backlog,
         step: &mut Step<'_>,
     ) -> Result<(), Interruption> {
+        for (path, record) in &znodes {
+            if let Some(record) = record {
+                backlog.large.record(path, &record.stat, step.now);
+            }
+        }
+
         backlog.updating_since = None;
         let update = self.current.take();
         update.map_or(Ok(()), |update| {
