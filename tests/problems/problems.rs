@@ -9,6 +9,7 @@ use harness::{ApiClient, Fixture, ObjectState, Peer, TIMEOUT, eventually};
 use regex::Regex;
 use reqwest::header::ACCEPT;
 use serde_json::json;
+use zookeeper_client::{Acl, AuthId, Permission};
 use zooscope_protocol::action::DeadLetter;
 use zooscope_protocol::action::audit::AuditPage;
 use zooscope_protocol::cluster::ensemble::EnsembleHealth;
@@ -286,6 +287,37 @@ async fn client_that_waits_for_two_locks_counts_once() {
         panic!("the content is an overview");
     };
     assert_eq!((overview.contended, overview.waiter_count), (2, 2));
+}
+
+#[tokio::test]
+async fn problem_loses_its_item_when_read_is_taken_away() {
+    const KEY: &str = "queue:/jobs/mail";
+
+    let fixture = Fixture::start_with(options(), "[thresholds]\nreturns = 3\n").await;
+    let console = &fixture.console;
+    let kazoo = fixture.kazoo().await;
+    kazoo
+        .create_client("worker", "LockingQueue", "/jobs/mail", json!({}))
+        .await;
+    kazoo.put("worker", "secret").await;
+
+    let url = format!("/clusters/test/problems/at?key={KEY}");
+    let item = eventually("the problem has the item", TIMEOUT, async || {
+        fail_item(&kazoo, console).await;
+        let detail = console.get(&url).await.result::<ProblemDetail>();
+        detail.ok().and_then(|it| it.problem.item).ok_or(())
+    })
+    .await;
+    assert_eq!(item.data.unwrap().0, b"secret");
+
+    let acl = [Acl::new(Permission::ADMIN, AuthId::anyone())];
+    let client = fixture.client().await;
+    client
+        .set_acl(item.znode.as_str(), &acl, None)
+        .await
+        .unwrap();
+    let detail: ProblemDetail = console.get_json(&url).await;
+    assert_eq!(detail.problem.item, None);
 }
 
 #[tokio::test]

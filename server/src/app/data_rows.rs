@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use zooscope_protocol::history::problem::ProblemRow;
 use zooscope_protocol::tree::search::SearchMatch;
 use zooscope_protocol::{Bytes, Child, Content, Event, Item, Node, ZnodePath};
 
@@ -78,6 +79,20 @@ impl DataRow for Node {
     }
 }
 
+impl DataRow for ProblemRow {
+    fn data_path(&self, _: &ZnodePath) -> Option<ZnodePath> {
+        let item = self.item.as_ref().filter(|item| item.data.is_some())?;
+        Some(item.znode.clone())
+    }
+
+    /// A problem keeps its item while ZooKeeper is down, as an open znode keeps its data.
+    fn withhold(&mut self, denial: Denial) {
+        if denial == Denial::Withdrawn {
+            self.item = None;
+        }
+    }
+}
+
 impl Verdicts {
     /// Removes the data of the denied znodes from these rows.
     pub(super) fn apply<'a, R: DataRow + 'a>(
@@ -103,6 +118,7 @@ impl Verdicts {
             }
             Content::Journal(journal) => self.apply(&mut journal.events, parent),
             Content::Node(node) => self.apply(node.as_deref_mut(), parent),
+            Content::Problem(row) => self.apply(row.as_deref_mut(), parent),
             _ => {}
         }
     }
@@ -127,6 +143,7 @@ pub fn data_paths_of_content(content: &Content, parent: &ZnodePath) -> Vec<Znode
         }
         Content::Journal(journal) => data_paths(&journal.events, parent),
         Content::Node(node) => data_paths(node.as_deref(), parent),
+        Content::Problem(row) => data_paths(row.as_deref(), parent),
         Content::Status(_)
         | Content::Overview(_)
         | Content::Locks(_)
@@ -138,7 +155,6 @@ pub fn data_paths_of_content(content: &Content, parent: &ZnodePath) -> Vec<Znode
         | Content::Applications(_)
         | Content::Application(_)
         | Content::Problems(_)
-        | Content::Problem(_)
         | Content::Ensemble(_)
         | Content::Watchers(_)
         | Content::Operations(_) => Vec::new(),

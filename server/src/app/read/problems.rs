@@ -1,11 +1,11 @@
 //! Answers requests for the list of problems, for one problem with its incidents, and for the
 //! findings.
 
-use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::api::request::{FindingsRequest, ProblemRequest, ProblemsRequest};
 use zooscope_protocol::history::problem::{ProblemDetail, ProblemKey, ProblemList};
 use zooscope_protocol::stream::view::{FindingList, FindingsQuery, ProblemFilter};
+use zooscope_protocol::{Refusal, ZnodePath};
 
 use super::incidents::with_actions;
 use super::{Read, Source, check_limit};
@@ -29,7 +29,10 @@ impl Read for ProblemRequest {
     async fn answer(self, source: Source) -> Result<ProblemDetail, Refusal> {
         let problems = source.visible.problems_at(self.at).await;
         let history = problems.find(&ProblemKey(self.key));
-        let history = history.ok_or(ReadRefusal::NoSuchProblem)?;
+        let mut history = history.ok_or(ReadRefusal::NoSuchProblem)?;
+
+        let row = std::slice::from_mut(&mut history.row);
+        source.visible.check_rows(row, &ZnodePath::root()).await;
 
         let newest = history.records.first().cloned();
         let incidents = with_actions(&source.context, history.records).await;
