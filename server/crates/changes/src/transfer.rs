@@ -13,8 +13,8 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use zooscope_model::{
-    HardQuota, Revision, Tree, Znode, check_new_path, check_reserved, checked_data_warning,
-    deletable_tree, item_claim, movable_tree, recipe_directory,
+    Revision, Tree, Znode, check_new_path, check_reserved, checked_data_warning, deletable_tree,
+    item_claim, movable_tree, recipe_directory,
 };
 use zooscope_protocol::action::refusal::{TreeRefusal, ZnodeRefusal};
 use zooscope_protocol::action::{
@@ -42,7 +42,8 @@ use crate::draft::{Decision, TreeDraft};
 use crate::job::Part;
 use crate::moves::interleave;
 use crate::probe::{Answer, Probe};
-use crate::promise::{Promise, check_znodes, growth, is_within_limit, quota_changes};
+use crate::promise::{Promise, check_znodes, is_within_limit};
+use crate::quotas::quota_warnings;
 use crate::side::{ProtectedZnodes, Side};
 use crate::to_u32;
 
@@ -843,9 +844,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
             .check_quotas(&mut target.probe, changes.iter().copied())
             .await?;
 
-        let quotas = quota_changes(&mut target.probe, changes.iter().copied()).await?;
-        let warning = |(quota, total): &_| quota_warning(quota, *total, &changes);
-        let warnings: Vec<Warning> = quotas.iter().filter_map(warning).collect();
+        let warnings = quota_warnings(&mut target.probe, &changes).await?;
         self.draft.warn(warnings);
         Ok(())
     }
@@ -898,26 +897,6 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
 
         self.draft.into_first_refusal().unwrap_or(nothing.into())
     }
-}
-
-/// Returns a warning if the changes would exceed a hard quota. A move within the quota's subtree
-/// adds nothing in total, but still needs room for its first copy.
-fn quota_warning(quota: &HardQuota, total_growth: i64, changes: &[&Change]) -> Option<Warning> {
-    let mut growths = changes.iter().map(|change| growth(change, quota));
-    let first_growth = growths.find(|growth| *growth != 0).unwrap_or(0);
-
-    let needed = [total_growth, first_growth]
-        .into_iter()
-        .filter(|growth| *growth > 0)
-        .map(|growth| quota.used.saturating_add_signed(growth))
-        .find(|needed| *needed > quota.limit)?;
-
-    Some(Warning::AboveHardQuota {
-        path: (&quota.path).into(),
-        unit: quota.unit,
-        limit: quota.limit,
-        needed,
-    })
 }
 
 fn unreadable(path: &ZnodePath) -> Refusal {
