@@ -238,13 +238,15 @@ async fn search_of_large_znodes_does_not_delay_locks() {
 
 #[tokio::test(start_paused = true)]
 async fn large_hot_znode_does_not_delay_locks() {
+    type Load<'a> = &'a dyn Fn(u32) -> Vec<Write>;
+
     let hot = child("/models", 0);
     let fill = |path: &ZnodePath| Write::SetLength(path.clone(), 900_000);
     let toggle = |path: ZnodePath, step: u32| match step % 2 {
         0 => vec![create(path, false)],
         _ => vec![Write::Delete(path)],
     };
-    let loads: [(&str, &dyn Fn(u32) -> Vec<Write>); 4] = [
+    let loads: [(&str, Load<'_>); 4] = [
         ("writes", &|_| vec![fill(&hot)]),
         ("creations", &|step| match step % 2 {
             0 => vec![Write::Delete(hot.clone())],
@@ -262,7 +264,7 @@ async fn large_hot_znode_does_not_delay_locks() {
         simulation.take_replies();
 
         let write = async {
-            for step in 0.. {
+            for step in 0..=u32::MAX {
                 simulation.commit(load(step));
                 sleep(Duration::from_millis(30)).await;
                 assert!(simulation.mirror.stats().is_live, "{name}");
@@ -290,15 +292,21 @@ async fn queue_of_large_items_does_not_delay_locks() {
 
     let item = |number: u32| path(&format!("/queue/item-{number:010}"));
     let write = async {
-        for number in 0.. {
+        for number in 0..=u32::MAX {
             let fill = Write::SetLength(item(number), 900_000);
             simulation.commit([create(item(number), false), fill]);
             sleep(Duration::from_millis(25)).await;
             simulation.commit([Write::Delete(item(number))]);
         }
     };
+
+    // The mirror cannot know that the first item is large.
+    let measure = async {
+        sleep(SECOND / 2).await;
+        simulation.longest_handover(3 * SECOND).await
+    };
     let longest = tokio::select! {
-        longest = simulation.longest_handover(3 * SECOND) => longest,
+        longest = measure => longest,
         () = write => unreachable!(),
     };
     assert!(longest <= Duration::from_millis(10), "{longest:?}");
