@@ -6,6 +6,7 @@ use harness::operation::{import, znode_lines};
 use harness::queue_fixture::create_items;
 use harness::{Console, Fixture, TIMEOUT, confirmation};
 use serde_json::json;
+use zooscope_protocol::RefusalCode;
 use zooscope_protocol::action::audit::{
     AuditAction, AuditEntry, AuditKind, AuditOutcome, AuditPage,
 };
@@ -137,7 +138,12 @@ async fn stopped_or_interrupted_job_is_incomplete() {
     assert_eq!(listed(console, "kind=dead_letter&outcome=done").await, []);
 
     console.wait_for_items("/queue", 70).await;
-    start_and_pause(console, JobAction::Delete {}, "70").await;
+    let digest = start_and_pause(console, JobAction::Delete {}, "70").await;
+
+    // An undo would lack the job's later transactions.
+    let undo = json!({"action": {"type": "restore"}, "select": {"job": digest}});
+    let refusal = console.try_review(&undo).await.unwrap_err();
+    assert_eq!(refusal.code, RefusalCode::Overlaps);
     console.crash().await;
     console.wait_until_live(TIMEOUT).await;
 

@@ -157,7 +157,7 @@ fn saved_link(cluster: &str, request: &SavedZnodesRequest, testid: &'static str)
 fn job_section(action: &AuditAction, job: &AuditedJob) -> AnyView {
     let router = expect_context::<Router>();
     let href = |entry: &AuditEntry| router.live_href(Page::Audit(Some(entry.audit_id.clone())));
-    let tools = job.has_undo.then(|| job_tools(job));
+    let tools = (job.has_undo && job.entry.outcome.is_some()).then(|| job_tools(job));
     let count = text::many(job.transaction_count.into(), "transaction", "transactions");
 
     if job.entry.audit_id != action.audit_id {

@@ -99,6 +99,8 @@ pub(in crate::actions) async fn plan_job_undo(
     let authorizer = &caller.app.authorizer;
     authorizer.check_anywhere(&caller.principal, &permissions, caller.name())?;
 
+    // The job's state is read before its transactions, so that none is missing if it has ended.
+    let is_running = is_running(caller, &selected.job).await?;
     let entries = caller.app.audit.job_transactions(&selected.job).await?;
     let first = entries.first().ok_or(OperationRefusal::JobNotLogged)?;
 
@@ -124,7 +126,24 @@ pub(in crate::actions) async fn plan_job_undo(
         .into_iter()
         .map(|entry| (entry.audit_id, entry.cluster));
     let undo = draft_undo(caller, transactions.collect(), selected.allow_reorder).await?;
-    finish_undo_job(caller, undo)
+    let scope = undo.scopes.get(caller.name()).cloned().unwrap_or_default();
+    let job = finish_undo_job(caller, undo)?;
+
+    if is_running {
+        let path = (&scope).into();
+        return Err(OperationRefusal::JobsOverlap { path }.into());
+    }
+    Ok(job)
+}
+
+async fn is_running(caller: &Caller, job: &str) -> Result<bool, Refusal> {
+    let audit = &caller.app.audit;
+    let Some(newest) = audit.job_transactions(job).await?.into_iter().next() else {
+        return Ok(false);
+    };
+
+    let entry = audit.job_entry(&newest.audit_id).await?;
+    Ok(entry.is_some_and(|entry| entry.outcome.is_none()))
 }
 
 fn finish_undo_job(caller: &Caller, mut undo: UndoDraft) -> Result<PlannedJob, Refusal> {
