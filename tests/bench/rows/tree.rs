@@ -218,6 +218,12 @@ pub(super) async fn large_tree(
                 format_seconds,
             ));
         }
+
+        let name = format!("{what}; the limit against plain multi-reads");
+        let limit = duration_row(name, took, walked, 2.5, format_seconds);
+        rows.push(limit.into_limit(
+            "To bound each reply, the console reads 31 znodes in a request. The reference reads 1,000.",
+        ));
     }
 
     if is_selected("rescan") {
