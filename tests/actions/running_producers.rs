@@ -6,11 +6,11 @@ use harness::job::{job_deletion, job_request};
 use harness::operation::{Review, import, transfer};
 use harness::queue_fixture::{child_names, create_items, item_values, wait_for_depth};
 use harness::zookeeper::{
-    EPHEMERAL, Options, PERSISTENT, PERSISTENT_SEQUENTIAL, create_sequential, options,
+    EPHEMERAL, Options, PERSISTENT, PERSISTENT_SEQUENTIAL, create_sequential, options, put,
 };
 use harness::{Console, Fixture, TIMEOUT, eventually};
 use serde_json::{Value, json};
-use zookeeper_client::Client;
+use zookeeper_client::{Acl, AuthId, Client, Permission};
 use zooscope_protocol::RefusalCode;
 use zooscope_protocol::action::job::{JobAction, JobState};
 use zooscope_protocol::action::{EffectCode, WarningCode};
@@ -141,6 +141,103 @@ async fn interrupted_job_blocks_no_producer_and_can_be_finished() {
         let all = [expected.clone(), new].concat();
         assert_eq!(item_values(&client, target).await, all, "{kind}");
     }
+}
+
+#[tokio::test]
+async fn open_plan_doubles_no_item_that_another_job_has_restored() {
+    let fixture = Fixture::start().await;
+    let (console, client) = (&fixture.console, fixture.client().await);
+    create_items(&client, "/jobs", "old", ITEMS).await;
+    wait_for_depth(console, "/jobs", ITEMS).await;
+
+    let upload = console.upload(console.export(CLUSTER, "/jobs").await).await;
+    let undo = console.review(&delete(console, "/jobs").await).await;
+    console.perform(&import(&upload, "/jobs", json!({}))).await;
+
+    let confirmation = undo.confirmation();
+    console
+        .start_job(&undo.digest, &confirmation)
+        .await
+        .unwrap();
+    console.wait_for_job_end(&undo.digest, TIMEOUT).await;
+    assert_eq!(item_values(&client, "/jobs").await, items("old", ITEMS));
+}
+
+#[tokio::test]
+async fn child_that_was_created_by_its_name_keeps_it() {
+    let fixture = Fixture::start().await;
+    let (console, client) = (&fixture.console, fixture.client().await);
+    for number in 0..5 {
+        put(&client, &format!("/shards/shard-{number:010}"), b"right").await;
+    }
+    let copy = transfer("copy", "/shards", "/new", json!({}));
+    console.perform(&copy).await;
+
+    let shard = "/new/shard-0000000002";
+    client.delete(shard, None).await.unwrap();
+    client.create(shard, b"wrong", &PERSISTENT).await.unwrap();
+
+    let options = json!({"different": "replace"});
+    if let Ok(review) = console
+        .try_review(&transfer("copy", "/shards", "/new", options))
+        .await
+    {
+        assert!(!review.has_warning(WarningCode::EarlyItemsRenumbered));
+        console.run(&review).await;
+    }
+    assert_eq!(child_names(&client, "/new").await.len(), 5);
+}
+
+#[tokio::test]
+async fn item_that_an_operator_has_added_goes_behind_the_old_ones() {
+    let fixture = Fixture::start().await;
+    let (console, client) = (&fixture.console, fixture.client().await);
+    create_items(&client, "/jobs", "old", 5).await;
+    wait_for_depth(console, "/jobs", 5).await;
+    let undo = delete(console, "/jobs").await;
+
+    create_items(&client, "/jobs", "new", 2).await;
+    wait_for_depth(console, "/jobs", 2).await;
+    let addition = json!({"type": "put", "queue": "/jobs", "data": "bmV3IDI="});
+    console.perform(&addition).await;
+
+    console.perform(&undo).await;
+    let expected = [items("old", 5), items("new", 3)].concat();
+    assert_eq!(item_values(&client, "/jobs").await, expected);
+}
+
+#[tokio::test]
+async fn undo_fails_if_an_early_item_cannot_make_way() {
+    let fixture = Fixture::start().await;
+    let (console, client) = (&fixture.console, fixture.client().await);
+    create_items(&client, "/jobs", "old", 5).await;
+    client
+        .delete("/jobs/entry-100-0000000000", None)
+        .await
+        .unwrap();
+    wait_for_depth(console, "/jobs", 4).await;
+    let undo = delete(console, "/jobs").await;
+
+    // The console can read this item, but cannot copy its ACL.
+    create_items(&client, "/jobs", "new", 1).await;
+    let owner = AuthId::new("digest", "owner:c2VjcmV0");
+    let acl = [
+        Acl::new(Permission::READ, AuthId::anyone()),
+        Acl::new(Permission::ALL, owner),
+    ];
+    client
+        .set_acl("/jobs/entry-100-0000000000", &acl, None)
+        .await
+        .unwrap();
+
+    let undo = console.review(&undo).await;
+    let confirmation = undo.confirmation();
+    console
+        .start_job(&undo.digest, &confirmation)
+        .await
+        .unwrap();
+    assert!(console.wait_for_job(&undo.digest).await.failure.is_some());
+    assert_eq!(child_names(&client, "/jobs").await.len(), 5);
 }
 
 #[tokio::test]

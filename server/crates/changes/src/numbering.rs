@@ -7,7 +7,10 @@
 use std::cmp::Reverse;
 use std::collections::HashSet;
 
-use zooscope_model::{RequestLimit, Revision, Znode, is_item_taken, item_claim, new_children};
+use zooscope_model::{
+    CommitMarker, RequestLimit, Revision, Znode, is_item_taken, item_claim, new_children,
+};
+use zooscope_protocol::action::ActionKind;
 use zooscope_protocol::{Stat, Step, Timestamp, ZnodePath, Zxid};
 
 use crate::change::{MAX_BATCH_BYTES, MAX_BATCH_CHANGES, Steps, data_length, expected_znode};
@@ -53,7 +56,8 @@ pub struct Renaming {
     claim: Option<ZnodePath>,
 }
 
-/// Tells the znodes that a console has created from those of clients, by the commit markers.
+/// Tells the znodes that a console has created from those of clients, by the commit markers. An
+/// item that a console has added to the end of a queue counts as a producer's.
 #[derive(Debug)]
 pub(crate) struct Authorship {
     markers: HashSet<Zxid>,
@@ -86,12 +90,15 @@ impl Numbering {
             return renumbering;
         };
 
+        let authorship = Authorship::of(revision);
         let mut used = HashSet::new();
         let mut items = Vec::new();
         for (path, number, stat) in numbered_children(&self.directory, directory) {
             used.insert(number);
 
-            let is_new = stat.czxid > self.planned_at && !created.contains(&path);
+            // Another job may have restored the same items since the plan was made.
+            let is_restored = number < self.wanted && authorship.markers.contains(&stat.czxid);
+            let is_new = stat.czxid > self.planned_at && !created.contains(&path) && !is_restored;
             let is_produced = is_new || self.produced.contains(&path);
             if !is_produced || !is_plain_item(&stat) || rules.check(path.name()).is_err() {
                 continue;
@@ -178,6 +185,10 @@ impl Authorship {
     pub(crate) fn of(revision: &Revision) -> Self {
         let markers = revision.tree.get(&marker_directory());
         let markers = markers.into_iter().flat_map(Znode::children);
+        let producing = [ActionKind::Put, ActionKind::Requeue, ActionKind::Replay];
+        let markers = markers.filter(|(_, marker)| {
+            CommitMarker::action_of(marker.data()).is_none_or(|action| !producing.contains(&action))
+        });
 
         Self {
             markers: markers.map(|(_, marker)| marker.stat().czxid).collect(),

@@ -98,6 +98,11 @@ impl CommitMarker {
     }
 
     /// Returns `None` if the data describes no changes.
+    /// Returns the action that has written a marker with this data, if it has changed queue items.
+    pub fn action_of(data: &[u8]) -> Option<ActionKind> {
+        Self::decode(data).map(|marker| marker.action)
+    }
+
     pub(crate) fn decode(data: &[u8]) -> Option<Self> {
         let data = data.strip_prefix(COMMITTED.as_bytes())?;
         let mut parts = data.splitn(2, |byte| *byte == b'\n');

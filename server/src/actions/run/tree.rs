@@ -103,7 +103,11 @@ impl<'a> TreeRunner<'a> {
                 self.recover(Err(setback), &[]).await?;
             }
         }
-        Ok(())
+
+        match self.counters.refusal.take() {
+            Some(refusal) => Err(StopReason::Refused { refusal }),
+            None => Ok(()),
+        }
     }
 
     async fn finish_counters(&mut self, part: &Part) -> Result<(), Setback> {

@@ -21,8 +21,8 @@ pub(super) struct ProducedItems {
 }
 
 impl ProducedItems {
-    /// Returns `None` if there are no such items, or if the user has chosen to discard the target's
-    /// items.
+    /// Returns `None` if there are no such items, if the user has chosen to discard the target's
+    /// items, or if the job may run without raising the counters.
     pub(super) fn find(
         input: TransferInput<'_>,
         file: Option<&ImportedFile<'_>>,
@@ -32,7 +32,7 @@ impl ProducedItems {
             request, compared, ..
         } = input;
         let overwrites_items = request.merge_items && request.different == DifferentZnodes::Replace;
-        if overwrites_items || request.surplus == SurplusZnodes::Delete {
+        if overwrites_items || request.allow_reorder || request.surplus == SurplusZnodes::Delete {
             return None;
         }
 
@@ -103,11 +103,26 @@ fn candidates(target: &Tree, top: &ZnodePath, revision: &Revision) -> Vec<(Znode
             continue;
         }
 
-        let mut produced = numbered_children(&path, znode)
-            .filter(|(child, _, stat)| authorship.is_produced(&directory, child, stat))
-            .peekable();
-        if produced.peek().is_some() && new_children(revision, &path).is_idle() {
-            items.extend(produced.map(|(child, ..)| (child, directory.ctime)));
+        let mut produced = Vec::from_iter(numbered_children(&path, znode));
+        produced.sort_by_key(|(_, number, stat)| (stat.czxid, *number));
+
+        // The directory gives each item a higher number than all older ones. A child with a lower
+        // number was created by its name.
+        let mut next = 0;
+        produced.retain(|(child, number, stat)| {
+            let is_in_order = *number >= next;
+            if *number < directory.children_created() {
+                next = next.max(number + 1);
+            }
+            is_in_order && authorship.is_produced(&directory, child, stat)
+        });
+
+        if !produced.is_empty() && new_children(revision, &path).is_idle() {
+            items.extend(
+                produced
+                    .into_iter()
+                    .map(|(child, ..)| (child, directory.ctime)),
+            );
         }
     }
     items

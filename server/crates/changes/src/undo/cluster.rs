@@ -88,12 +88,13 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         side.probe.prefetch_acls(with_acl).await?;
         let mut current = side.probe.data_hashes(&with_data).await?;
 
-        // The job renames the items of producers, so their names count as free.
+        // The job renames the items of producers, so their names count as free. It renames nothing
+        // where it cannot raise the counter, which `allow_reorder` permits.
         let produced = produced_items(side.revision, transactions, side.cluster, &current);
         let mut builder = TreeBuilder::new(side, scope);
         for (directory, items) in produced {
             let is_visible = items.iter().all(|item| builder.side.access.can_see(item));
-            if !is_visible || !builder.may_raise(&directory).await? {
+            if allow_reorder || !is_visible || !builder.may_raise(&directory).await? {
                 continue;
             }
 

@@ -31,6 +31,8 @@ const MAX_RESERVE: u32 = 1 << 20;
 pub(super) struct CounterWatch<'a> {
     tree: &'a TreeJob,
     clusters: HashMap<&'a str, HashMap<ZnodePath, Directory<'a>>>,
+    /// Why the first directory could not be settled. Its early items are then ahead of the job's.
+    pub(super) refusal: Option<Refusal>,
 }
 
 struct Directory<'a> {
@@ -69,7 +71,11 @@ impl<'a> CounterWatch<'a> {
             directories.insert(numbering.directory.clone(), directory);
         }
 
-        Self { tree, clusters }
+        Self {
+            tree,
+            clusters,
+            refusal: None,
+        }
     }
 
     /// Returns the position at which a batch must end, if it creates a directory that has to be
@@ -169,6 +175,7 @@ impl<'a> CounterWatch<'a> {
                 // The job still writes the items whose names are free, and reports the others.
                 Err(Setback::Refused(refusal)) if !is_transient(&refusal) => {
                     tracing::warn!(code = ?refusal.code, "a job cannot make way for its items");
+                    self.refusal.get_or_insert(refusal);
                 }
                 result => result?,
             }
