@@ -262,7 +262,14 @@ impl<'a> TreeRunner<'a> {
                     }
                 }
 
+                let names_znode = path.is_some();
                 let skipped = refused_changes(&session, batch, path, &refusal).await;
+
+                // A batch that is skipped as a whole has lost no work. Small batches would then
+                // need a refused transaction for each znode.
+                if names_znode && skipped.len() == batch.len() {
+                    self.state.batch_limit = (batch.len() * 2).min(MAX_BATCH_CHANGES);
+                }
                 Ok(self.skip(part, batch, skipped, Some(&audit_id))?)
             }
             Err(failure) => {
