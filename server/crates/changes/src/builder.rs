@@ -17,9 +17,9 @@ use zooscope_protocol::{Refusal, ZnodePath};
 
 use crate::acl::{Acl, CREATE, DELETE, is_complete};
 use crate::change::{Change, ChangeKind, Data, is_numbered};
-use crate::counters::{Counters, Reordered, Shortfall, counter_after, sequence_number};
+use crate::counters::{Counters, Reordered, Shortfall, counter_after};
 use crate::draft::Decision;
-use crate::numbering::Numbering;
+use crate::numbering::{Numbering, sequence_number};
 use crate::probe::{Answer, Probe};
 use crate::side::Side;
 use crate::unused_import::without_imports;

@@ -15,7 +15,7 @@ use zooscope_protocol::action::{Effect, Warning};
 use zooscope_protocol::fact::protection::{DirectoryKind, RecipeDirectory};
 
 use crate::draft::TreeDraft;
-use crate::numbering::Numbering;
+use crate::numbering::{Numbering, sequence_number};
 use crate::to_u32;
 
 /// The largest amount by which one directory's counter is raised. ZooKeeper 3.9.5 needs about two
@@ -23,7 +23,6 @@ use crate::to_u32;
 const MAX_PER_DIRECTORY: u32 = 100_000;
 const MAX_PER_JOB: u32 = 1_000_000;
 const MAX_NAMED: usize = 10;
-pub(crate) const SEQUENCE_DIGITS: usize = 10;
 /// A number of this size in a name is probably a timestamp, unless a counter shows otherwise.
 const MIN_TIMESTAMP: u32 = 1_000_000_000;
 
@@ -144,14 +143,6 @@ impl Counters {
             max: MAX_PER_DIRECTORY,
         })
     }
-}
-
-/// Returns the number in the last ten digits of a name, where ZooKeeper appends a sequence number.
-pub(crate) fn sequence_number(name: &str) -> Option<u32> {
-    let digits = name.get(name.len().checked_sub(SEQUENCE_DIGITS)?..)?;
-    let are_digits = digits.bytes().all(|byte| byte.is_ascii_digit());
-
-    digits.parse().ok().filter(|_| are_digits)
 }
 
 /// Returns the lowest sequence counter that a directory can have after it has numbered this name.

@@ -14,9 +14,9 @@ use zooscope_protocol::action::ActionKind;
 use zooscope_protocol::{Stat, Step, Timestamp, ZnodePath, Zxid};
 
 use crate::change::{MAX_BATCH_BYTES, MAX_BATCH_CHANGES, Steps, data_length, expected_znode};
-use crate::counters::{SEQUENCE_DIGITS, sequence_number};
 use crate::{marker_directory, to_u32};
 
+const SEQUENCE_DIGITS: usize = 10;
 /// Commit markers are pruned after a day. Until then, none that follows a marker is missing.
 const TRUSTED_MARKER_AGE_MS: u64 = 23 * 60 * 60 * 1_000;
 
@@ -209,6 +209,14 @@ impl Authorship {
             && is_plain_item(stat)
             && !self.markers.contains(&stat.czxid)
     }
+}
+
+/// Returns the number in the last ten digits of a name, where ZooKeeper appends a sequence number.
+pub(crate) fn sequence_number(name: &str) -> Option<u32> {
+    let digits = name.get(name.len().checked_sub(SEQUENCE_DIGITS)?..)?;
+    let are_digits = digits.bytes().all(|byte| byte.is_ascii_digit());
+
+    digits.parse().ok().filter(|_| are_digits)
 }
 
 /// Returns the path, the number and the stat of each child whose name ends with a number.

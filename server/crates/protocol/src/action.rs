@@ -11,6 +11,7 @@ mod plan;
 pub mod refusal;
 pub mod remedy;
 mod requeue;
+mod stop_reason;
 mod transfer;
 mod warning;
 mod znodes;

@@ -3,10 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use crate::action::audit::AuditDetail;
-use crate::fact::{Statement, worded_fact};
+use crate::fact::Statement;
 use crate::tree::compare::ZnodeContent;
-use crate::{Refusal, RefusalCode, Timestamp, ZnodePath};
+use crate::{RefusalCode, Timestamp, ZnodePath};
 
+pub use crate::action::stop_reason::{StopReason, StopReasonCode};
 pub use crate::action::{
     ItemPlan, Job, JobAction, JobPlan, JobRequest, LeftOverFilter, Pace, QueueFilter, Rate,
     SelectedItems, SelectedJob, SelectedTree, SelectedTrees, Selection, TransferPlan,
@@ -109,38 +110,6 @@ pub enum JobState {
     Broken,
     /// All items are processed. Some may have been skipped, see [`JobProgress::missing`].
     Done,
-}
-
-worded_fact! {
-    #[code(StopReasonCode)]
-    /// Why a job ended before all items were processed.
-    pub enum StopReason {
-        #[sentence("a user stopped the job")]
-        StoppedByUser,
-
-        #[sentence("the console was stopped")]
-        ConsoleStopped,
-
-        #[sentence("the cluster was not live for a minute")]
-        NotLive,
-
-        /// The connection was lost during a transaction.
-        #[sentence("the outcome of a batch is unknown; see the audit log")]
-        OutcomeUnknown,
-
-        /// The next batches would be refused too, for example after a freeze.
-        #[sentence(refusal.to_string())]
-        Refused { refusal: Refusal },
-
-        #[sentence("{count} items failed in a row; the last error: {last}")]
-        RepeatedFailures { count: u32, last: Refusal },
-
-        #[sentence("the job has reached its deadline of {hours} hours; start another one for the rest")]
-        DeadlineReached { hours: u64 },
-
-        #[sentence("the job crashed; see the server's log")]
-        Crashed,
-    }
 }
 
 /// The result for one item.

@@ -1,7 +1,7 @@
 //! The details of audit entries. The log stores them as JSON. If a variant is changed, old entries
 //! can no longer be decoded and keep only their sentence.
 
-use crate::action::job::StopReason;
+use crate::action::stop_reason::StopReason;
 use crate::fact::{Client, FactPath, Statement, Verbatim, fact};
 use crate::{ActionKind, AuthMode, Refusal, Timestamp};
 
