@@ -20,6 +20,10 @@ pub(crate) const NEWEST_TOAST: &str = "[data-testid=toast]:last-child";
 pub(crate) const PLAN_DIALOG: &str = "[data-testid=plan-dialog]";
 
 pub(crate) async fn open_screen(browser: &Browser, console: &Console, screen: &str) {
+    if let Some(key) = console.key_for_proxy() {
+        browser.open(&console.url(&format!("/?key={key}"))).await;
+    }
+
     browser
         .open(&console.url(&format!("/c/{CLUSTER}/{screen}")))
         .await;

@@ -254,6 +254,7 @@ async fn oauth2_proxy_example_works() {
 
     let mut claims = idp.claims(&request, "ann", &["staff", "sre"]);
     claims["email"] = "ann@example.com".into();
+    idp.set_user_info(claims.clone());
     let code = idp.issue_code(&request, Some(&claims), TokenSignature::Rsa);
     let state = encode_query(request.get("state"));
     let response = site

@@ -184,14 +184,25 @@ impl Console {
             url = public_url;
         }
 
-        Self {
+        let mut console = Self {
             child,
             address,
             client: ApiClient::new(http, url),
             arguments,
             directory,
             _nginx: nginx,
+        };
+        if let Some(key) = console.key_for_proxy() {
+            let token = format!("Bearer {key}");
+            console.client = console.with_headers(&[("authorization", &token)]);
         }
+        console
+    }
+
+    /// Returns the access key if callers need it, which they do behind nginx in the mode `none`.
+    pub fn key_for_proxy(&self) -> Option<String> {
+        let key = std::fs::read_to_string(self.data_dir().join("access-key")).ok()?;
+        (!base_path().is_empty()).then(|| key.trim().to_owned())
     }
 
     /// Simulates a crash. Address and data are kept for [`Console::restart`].
