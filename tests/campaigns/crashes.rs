@@ -16,10 +16,10 @@ use harness::wait::env_count;
 use harness::zookeeper::{self, PERSISTENT};
 use harness::{Console, Fixture, confirmation, eventually};
 use zookeeper_client::{Client, Error};
-use zooscope_protocol::Action;
 use zooscope_protocol::action::Restore;
 use zooscope_protocol::action::audit::{AuditEntry, AuditKind, AuditOutcome};
 use zooscope_protocol::action::job::JobAction;
+use zooscope_protocol::{Action, Step};
 
 /// The failpoints, in the order in which an execution reaches them. `in_flight` kills the process
 /// while the transaction is being sent.
@@ -265,8 +265,7 @@ async fn crash(fixture: &mut Fixture, round: u32) {
             && !is_whole_job
     });
     // Count what has happened according to the tree. A requeue has happened if its item, the second
-    // of the queue, no longer has its old name. A job has one audit entry for each batch of 50
-    // items.
+    // of the queue, no longer has its old name.
     let moved = match operation {
         Operation::Requeue => usize::from(
             !child_names(&client, &queue)
@@ -277,11 +276,21 @@ async fn crash(fixture: &mut Fixture, round: u32) {
         _ => child_names(&client, &dead_letters).await.len(),
     };
 
-    let done = done.count();
-    match operation {
-        Operation::Job => assert_eq!(done, moved.div_ceil(50), "{what}: {moved} were moved"),
-        _ => assert_eq!(done, moved, "{what}"),
-    }
+    let logged = match operation {
+        Operation::Job => done.map(|entry| count_letters(&entries, entry)).sum(),
+        _ => done.count(),
+    };
+    assert_eq!(logged, moved, "{what}");
+}
+
+/// Returns how many dead letters the transaction with this outcome was planned to create.
+fn count_letters(entries: &[AuditEntry], outcome: &AuditEntry) -> usize {
+    let mut lines = entries.iter().filter(|it| it.audit_id == outcome.audit_id);
+    let plan = lines.find_map(|entry| entry.plan.as_ref()).unwrap();
+    let steps: Vec<Step> = serde_json::from_value(plan["steps"].clone()).unwrap();
+
+    let is_letter = |step: &&Step| matches!(step, Step::CreateOrigin { .. });
+    steps.iter().filter(is_letter).count()
 }
 
 async fn kill_and_restart(fixture: &mut Fixture, victim: Victim, what: &str) {

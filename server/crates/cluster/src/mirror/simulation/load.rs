@@ -15,6 +15,8 @@ use crate::mirror::Reread;
 
 const MIB: usize = 1024 * 1024;
 const SECOND: Duration = Duration::from_secs(1);
+/// A handover that waits for the cost of a large znode takes over 50 ms.
+const MAX_HANDOVER: Duration = Duration::from_millis(25);
 const STRICT: Setting = Setting {
     is_rate_adaptive: false,
     ..Setting::PLAIN
@@ -230,7 +232,7 @@ async fn search_of_large_znodes_does_not_delay_locks() {
         longest = simulation.longest_handover(5 * SECOND) => longest,
         never = simulation.search(&model) => never,
     };
-    assert!(longest <= Duration::from_millis(10), "{longest:?}");
+    assert!(longest <= MAX_HANDOVER, "{longest:?}");
 
     let mib = simulation.take_replies().iter().sum::<usize>() / MIB;
     assert!((60..=80).contains(&mib), "{mib} MiB in five seconds");
@@ -274,7 +276,7 @@ async fn large_hot_znode_does_not_delay_locks() {
             longest = simulation.longest_handover(3 * SECOND) => longest,
             () = write => unreachable!(),
         };
-        assert!(longest <= Duration::from_millis(10), "{name}: {longest:?}");
+        assert!(longest <= MAX_HANDOVER, "{name}: {longest:?}");
 
         let mut replies = simulation.take_replies();
         replies.retain(|bytes| *bytes > 900_000);
@@ -309,7 +311,7 @@ async fn queue_of_large_items_does_not_delay_locks() {
         longest = measure => longest,
         () = write => unreachable!(),
     };
-    assert!(longest <= Duration::from_millis(10), "{longest:?}");
+    assert!(longest <= MAX_HANDOVER, "{longest:?}");
     simulation.settle().await.unwrap();
 }
 
