@@ -45,6 +45,27 @@ fn seed_repeats_exactly() {
     }
 }
 
+/// One transaction replaces a directory with its member, and gives that a child. The member must
+/// wait for a listing, but its child can be stored at once.
+#[tokio::test(start_paused = true)]
+async fn child_of_a_replaced_member_is_not_lost() {
+    let simulation = Simulation::start_settled(Setting::PLAIN).await;
+    let directory = path("/app/a/d");
+    let replaced = path("/app/a/d/c-0000000001");
+    simulation.commit([&directory, &replaced].map(|path| create(path.clone(), false)));
+    simulation.settle().await.unwrap();
+
+    simulation.commit([
+        Write::Delete(replaced.clone()),
+        Write::Delete(directory.clone()),
+        create(directory.clone(), false),
+        create(replaced.clone(), false),
+        create(replaced.child("b").unwrap(), false),
+        create(directory.child("private").unwrap(), true),
+    ]);
+    simulation.settle().await.unwrap();
+}
+
 /// The waiter has the same name as a member of the old directory, so its name does not reveal that
 /// it is new.
 #[tokio::test(start_paused = true)]

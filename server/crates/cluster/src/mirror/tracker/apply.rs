@@ -314,10 +314,27 @@ impl<'a> Applier<'a, '_> {
         };
 
         for child in gone {
-            self.step.tree.remove(&child);
+            self.remove_child(&child);
         }
         self.admissions
             .extend(admission.map(|admission| (path.clone(), admission)));
+    }
+
+    /// Removes a child that is gone, or that may have been replaced.
+    ///
+    /// If it was replaced, children of the new znode may have been stored below the old one, and
+    /// are removed with it. Their events must not explain the new znode, because nothing would read
+    /// them again.
+    fn remove_child(&mut self, path: &ZnodePath) {
+        if self
+            .step
+            .tree
+            .get(path)
+            .is_some_and(|znode| znode.child_count() > 0)
+        {
+            self.backlog.child_events.forget(path);
+        }
+        self.step.tree.remove(path);
     }
 
     /// Discards the old children of a directory that was recreated, or may have been recreated
@@ -339,7 +356,7 @@ impl<'a> Applier<'a, '_> {
                 .is_some_and(|znode| !znode.stat().is_known());
 
             if is_member || is_recreated && lacks_czxid {
-                self.step.tree.remove(&child);
+                self.remove_child(&child);
             } else {
                 self.backlog.dirty.mark(child, since);
             }
