@@ -165,6 +165,23 @@ async fn scan_gets_at_most_one_large_reply_for_a_directory() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn ordinary_write_makes_the_pass_read_no_data() {
+    const LEAVES: usize = 6_000;
+
+    let simulation = Simulation::start(Setting::PLAIN, Rng::with_seed(0));
+    simulation.commit(directory("/a", vec![200; LEAVES]));
+    simulation.settle().await.unwrap();
+    sleep(60 * SECOND).await;
+    simulation.take_replies();
+
+    simulation.commit([Write::SetLength(child("/a", 0), 200)]);
+    sleep(30 * SECOND).await;
+    let replies = simulation.take_replies();
+    assert!(replies.len() > LEAVES / 32, "{}", replies.len());
+    assert!(replies.iter().sum::<usize>() < LEAVES, "{replies:?}");
+}
+
 /// No event reports these children, so the mirror's count of them is outdated.
 #[tokio::test(start_paused = true)]
 async fn leaves_that_gain_private_children_are_listed_apart() {

@@ -241,6 +241,7 @@ impl State {
     }
 
     /// Each name may be as long as the data of a znode, so a listing counts with all its names.
+    /// The limit for names allows for children that were created after their count.
     fn check_reply(&mut self, results: &[ReadResult], bytes: usize) {
         let names = results.iter().map(|result| match result {
             ReadResult::Children(names) => names.len(),
@@ -250,7 +251,7 @@ impl State {
 
         let violation = if results.len() > 1 && bytes > 32 * MIB {
             Violation::LargeReply(results.len(), bytes)
-        } else if results.len() > 1 && names > 32 {
+        } else if results.len() > 1 && names > 64 {
             Violation::ManyNames(names)
         } else if self.connection.bytes_in_flight > 128 * MIB {
             Violation::ManyBytesInFlight(self.connection.bytes_in_flight)
