@@ -2,8 +2,9 @@
 //!
 //! The plan raises a counter only by what the job's own children will not add. That is enough while
 //! no producer adds an item, and while each batch leaves the counter above the numbers in it, so
-//! that no producer meets an existing name. Otherwise the job *settles* the directory before it
-//! goes on: it raises the counter all the way, and puts the producers' early items behind its own.
+//! that no producer meets an existing name. Otherwise the job first *settles* the directory: it
+//! raises the counter to its final value, and renames the items that producers have added, so that
+//! they come after the job's items.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
